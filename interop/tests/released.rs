@@ -55,6 +55,8 @@ fn check_data_dir(archive: &str) -> Result<()> {
         ..AgentOptions::default()
     })?;
     let expected = contents()?;
+    let format = std::fs::read_to_string(folder.path().join("data/format"))?;
+    assert_eq!(format, "tidings data 1\n", "the release can still open it");
 
     let status = agent.get_json("/v1/status")?;
     assert_eq!(status["Timeline"]["Id"], expected.timeline.as_str());

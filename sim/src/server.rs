@@ -399,6 +399,7 @@ impl Server {
                 log_entries_kept_for_peers: scenario.log_entries_kept,
                 log_segment_bytes: scenario.log_segment_bytes,
                 retention_interval: Duration::from_secs(3),
+                ..DiskLimits::default()
             },
             broker: BrokerConfig {
                 // Small, so that subscribers sometimes fall behind it.

@@ -64,6 +64,7 @@ pub(crate) fn replica_config(config: &Config, data_dir: &Path, node_id: u64) -> 
         disk: DiskLimits {
             free_reserve: config.store.reserve_bytes,
             snapshot_log_bytes: config.store.snapshot_log_bytes,
+            log_compression: config.store.log_compression,
             ..DiskLimits::default()
         },
         broker: tidings_timeline::BrokerConfig {

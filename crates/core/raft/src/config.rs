@@ -204,6 +204,8 @@ pub struct DiskLimits {
     pub snapshot_log_bytes: u64,
     /// Size of a log segment. Segments are removed as a whole.
     pub log_segment_bytes: u64,
+    /// Whether large entries are compressed on disk.
+    pub log_compression: LogCompression,
     /// Entries before a snapshot that stay in the log of a server without peers.
     pub log_entries_kept: u64,
     /// The same for a server with peers. A server that needs older entries receives the snapshot and the
@@ -220,9 +222,22 @@ impl Default for DiskLimits {
             free_space: None,
             snapshot_log_bytes: 256 * MIB as u64,
             log_segment_bytes: 64 * MIB as u64,
+            log_compression: LogCompression::default(),
             log_entries_kept: 64,
             log_entries_kept_for_peers: 4096,
             retention_interval: Duration::from_secs(10),
         }
     }
+}
+
+/// Whether a server compresses its log. That needs data format 2; other servers are not affected.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum LogCompression {
+    /// Compresses, except in an existing log of data format 1, which earlier versions can then still open.
+    #[default]
+    Auto,
+    /// Compresses, and changes the data format if necessary.
+    Lz4,
+    /// Compresses no further entries, and keeps the data format.
+    None,
 }

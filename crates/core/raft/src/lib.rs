@@ -60,7 +60,8 @@ pub use archive::{
     snapshot_with_changed_records, snapshot_without_history,
 };
 pub use config::{
-    Clock, DiskLimits, PeersConfig, PeersLimits, QueueLimits, ReplicaConfig, VerifyHistory,
+    Clock, DiskLimits, LogCompression, PeersConfig, PeersLimits, QueueLimits, ReplicaConfig,
+    VerifyHistory,
 };
 pub use error::{OpenError, ProposeError};
 pub use history_chain::{ChainLink, HistoryChain, LinesHasher};

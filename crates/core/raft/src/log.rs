@@ -55,7 +55,7 @@ struct Shared {
     unflushed: AtomicUsize,
     /// Notified when `unflushed` becomes 0.
     flushed: Notify,
-    /// Size of the entries that were appended since the last snapshot.
+    /// Size of the entries that were applied since the last snapshot, before compression.
     bytes_since_snapshot: AtomicU64,
     bytes_appended: AtomicU64,
 }
@@ -171,23 +171,29 @@ impl Log {
         &self.shared.store
     }
 
-    /// Bytes of entries appended since [`Log::set_bytes_since_snapshot`].
+    /// Bytes of entries applied since the last snapshot: what a start would apply again.
     pub fn bytes_since_snapshot(&self) -> u64 {
         self.shared.bytes_since_snapshot.load(Ordering::Relaxed)
     }
 
-    /// Sets the size of the log after the last snapshot.
-    pub fn set_bytes_since_snapshot(&self, bytes: u64) {
+    /// Counts an entry that is being applied.
+    pub fn add_bytes_since_snapshot(&self, entry: &LogEntry) {
         self.shared
             .bytes_since_snapshot
-            .store(bytes, Ordering::Relaxed);
+            .fetch_add(record::memory_bytes(entry) as u64, Ordering::Relaxed);
+    }
+
+    /// Begins to count anew, after the leader's snapshot was installed.
+    pub fn reset_bytes_since_snapshot(&self) {
+        self.shared.bytes_since_snapshot.store(0, Ordering::Relaxed);
     }
 
     /// Subtracts the entries that a new snapshot covers.
     pub fn subtract_bytes_since_snapshot(&self, bytes: u64) {
-        self.shared
-            .bytes_since_snapshot
-            .fetch_sub(bytes, Ordering::Relaxed);
+        // The leader's snapshot may have reset the count meanwhile.
+        let subtract = |count: u64| count.saturating_sub(bytes);
+        let count = &self.shared.bytes_since_snapshot;
+        count.update(Ordering::Relaxed, Ordering::Relaxed, subtract);
     }
 
     /// Bytes of entries appended since the start.
@@ -532,9 +538,6 @@ impl RaftLogStorage<TypeConfig> for Log {
             }
             cache.trim();
         }
-        self.shared
-            .bytes_since_snapshot
-            .fetch_add(bytes as u64, Ordering::Relaxed);
         self.shared
             .bytes_appended
             .fetch_add(bytes as u64, Ordering::Relaxed);

@@ -414,8 +414,7 @@ impl MachineShared {
         }
         let head = head.clone();
         *self.last_snapshot.lock() = Some(SavedSnapshot { head, state });
-        self.log
-            .set_bytes_since_snapshot(self.log.store().bytes_since(index));
+        self.log.reset_bytes_since_snapshot();
         Ok(())
     }
 }
@@ -501,6 +500,7 @@ impl Machine {
     }
 
     fn apply_entry(&mut self, entry: LogEntry) -> Result<Outcomes, ApplyFailure> {
+        self.shared.log.add_bytes_since_snapshot(&entry);
         let outcomes = match entry.payload {
             EntryPayload::Blank => Outcomes(Vec::new()),
             EntryPayload::Normal(proposal) => Outcomes(self.apply_batch(&proposal.batch)?),

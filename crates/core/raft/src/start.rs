@@ -17,7 +17,7 @@ use tokio::{runtime::Handle, sync::Semaphore, task::JoinSet};
 use crate::{
     batch_clock::BatchClock,
     codec,
-    config::{PeersConfig, ReplicaConfig, VerifyHistory},
+    config::{LogCompression, PeersConfig, ReplicaConfig, VerifyHistory},
     error::{OpenError, error_chain},
     fault::Fault,
     history_chain::ChainExtender,
@@ -446,6 +446,15 @@ impl OpenFiles {
             durable_to: Some(durable_to),
         };
         let (history, _) = History::open(&data_dir.history(), history_config).map_err(store)?;
+        let compresses = match config.disk.log_compression {
+            LogCompression::Auto => log.is_new() || data_dir.allows_compression().map_err(store)?,
+            LogCompression::Lz4 => true,
+            LogCompression::None => false,
+        };
+        if compresses {
+            data_dir.allow_compression().map_err(store)?;
+            log.store().enable_compression();
+        }
         Ok(OpenFiles {
             data_dir,
             log,
@@ -483,10 +492,6 @@ impl OpenFiles {
                 path: config.data_dir.clone(),
                 source,
             })?;
-        log.set_bytes_since_snapshot(match last_covered_entry(snapshot.as_ref()) {
-            Some(index) => log.store().bytes_since(index),
-            None => log.store().state().bytes,
-        });
         let space = DiskSpace::new(
             log.store().clone(),
             config.disk.free_space.clone(),

@@ -13,6 +13,8 @@ use crate::layout::{DiskName, HISTORY_FOLDER, RAFT_FOLDER, SNAPSHOT_FOLDER};
 /// The content of the file `format`.
 // Never reuse a number: a new format gets the next one, and older formats stay readable or are rejected.
 const FORMAT: &str = "tidings data 1\n";
+/// The same, if the Raft log may contain compressed records.
+const FORMAT_WITH_COMPRESSION: &str = "tidings data 2\n";
 
 /// A data directory that only this process uses, until the value is dropped.
 ///
@@ -94,6 +96,30 @@ impl DataDir {
         })
     }
 
+    /// Whether the format allows compressed records in the Raft log.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::Io`].
+    pub fn allows_compression(&self) -> Result<bool, StoreError> {
+        let found = disk::read_optional(&self.path.join(DiskName::Format.file_name()))?;
+        Ok(found.as_deref() == Some(FORMAT_WITH_COMPRESSION.as_bytes()))
+    }
+
+    /// Changes the format to the one that allows compressed records. From then on, versions that
+    /// cannot read such records reject the directory before they change anything.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::Io`].
+    pub fn allow_compression(&self) -> Result<(), StoreError> {
+        if self.allows_compression()? {
+            return Ok(());
+        }
+        let format = self.path.join(DiskName::Format.file_name());
+        disk::replace(&format, &[FORMAT_WITH_COMPRESSION.as_bytes()])
+    }
+
     /// The directory itself.
     #[must_use]
     pub fn path(&self) -> &Path {
@@ -154,14 +180,14 @@ fn lock_exclusively(file: &mut File, dir: &Path) -> Result<(), StoreError> {
 }
 
 fn check_format(path: &Path, found: &[u8]) -> Result<(), StoreError> {
-    if found == FORMAT.as_bytes() {
+    if found == FORMAT.as_bytes() || found == FORMAT_WITH_COMPRESSION.as_bytes() {
         return Ok(());
     }
     let shown = &found[..found.len().min(64)];
     Err(StoreError::Format {
         path: path.to_owned(),
         found: String::from_utf8_lossy(shown).trim_end().to_owned(),
-        expected: FORMAT.trim_end().to_owned(),
+        expected: FORMAT_WITH_COMPRESSION.trim_end().to_owned(),
     })
 }
 
@@ -194,7 +220,7 @@ mod tests {
     #[test]
     fn unknown_format_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
-        std::fs::write(dir.path().join("format"), "tidings data 2\n").unwrap();
+        std::fs::write(dir.path().join("format"), "tidings data 3\n").unwrap();
         let error = DataDir::open(dir.path()).unwrap_err();
         assert!(matches!(error, StoreError::Format { .. }), "{error}");
     }

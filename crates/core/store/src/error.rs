@@ -53,13 +53,13 @@ pub enum StoreError {
     },
     /// Another version of tidings wrote the data directory, in a format that this version cannot
     /// read.
-    #[error("{} contains {found:?}, but this version of tidings reads only {expected:?}; use the version that wrote it", path.display())]
+    #[error("{} contains {found:?}, but this version of tidings reads only formats up to {expected:?}; use the version that wrote it", path.display())]
     Format {
         /// The file that contains the version of the format.
         path: PathBuf,
         /// Its content.
         found: String,
-        /// The content that this version expects.
+        /// The newest format that this version reads.
         expected: String,
     },
     /// An earlier write or sync of the Raft log failed. What reached the disk is unknown until the

@@ -136,7 +136,7 @@ impl ReadOnlyDir {
                     RecordView::parse(&bytes[offset..], scan.generation).map_err(damaged)?;
                 // A copy, so that one record does not keep the whole segment in memory.
                 let copy = Bytes::copy_from_slice(&bytes[offset..offset + record.size]);
-                visit(record.to_record(&copy))?;
+                visit(record.to_record(&copy).map_err(damaged)?)?;
                 next = Some(index + 1);
             }
         }

@@ -1,4 +1,4 @@
-use tidings_raft::DiskLimits;
+use tidings_raft::{DiskLimits, LogCompression};
 use tidings_timeline::Settings;
 
 use crate::config::formats::{Choice, Size};
@@ -16,6 +16,8 @@ pub struct StoreConfig {
     pub reserve_bytes: u64,
     /// Size of the log since the last snapshot that triggers a new one.
     pub snapshot_log_bytes: u64,
+    /// Whether the log is compressed.
+    pub log_compression: LogCompression,
 }
 
 /// How much of the history is checked at startup.
@@ -35,6 +37,7 @@ impl Default for StoreConfig {
             verify_on_start: VerifyDepth::Tail,
             reserve_bytes: disk.free_reserve,
             snapshot_log_bytes: disk.snapshot_log_bytes,
+            log_compression: disk.log_compression,
         }
     }
 }
@@ -70,7 +73,24 @@ pub(super) static SECTION: Section = Section {
             &Field::new(|c| &mut c.store.snapshot_log_bytes, Size(MIB..=64 * GIB)),
             "Size of the log since the last snapshot at which the server takes a new snapshot \
              and deletes the log before it. If the state is larger, its size counts instead. This \
-             also limits how much of the log is replayed at startup.",
+             also limits how much of the log is replayed at startup. Entries count with their \
+             size before compression.",
+        ),
+        Setting::new(
+            "store.log_compression",
+            &Field::new(
+                |c| &mut c.store.log_compression,
+                Choice(&[
+                    ("auto", LogCompression::Auto),
+                    ("lz4", LogCompression::Lz4),
+                    ("none", LogCompression::None),
+                ]),
+            ),
+            "Whether large entries of the log are compressed, so that a busy server writes less. \
+             The history stays plain text. Compression needs data format 2. `\"auto\"` compresses, \
+             except in an existing log of format 1, which earlier versions can then still open. \
+             `\"lz4\"` also changes such a log to format 2, permanently. `\"none\"` compresses \
+             no further entries.",
         ),
     ],
 };

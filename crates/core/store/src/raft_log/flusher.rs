@@ -24,6 +24,7 @@ use tracing::{debug, error};
 
 use super::RaftLogConfig;
 use super::block_writer::BlockWriter;
+use super::compression::Compressor;
 use super::preallocation::{ExtendResult, FIRST_FILL_BYTES, Preallocator, fill};
 use super::record::{LogId, LogRecord, SEGMENT_HEADER_BYTES, encode_segment_header};
 use super::recovery::Segment;
@@ -46,6 +47,8 @@ pub(crate) struct Flusher {
     active: Option<ActiveSegment>,
     /// The generation of the next segment: higher than in any file of this log.
     next_generation: u32,
+    /// `None` while records are not compressed.
+    compressor: Option<Compressor>,
 }
 
 /// The segment that is being written.
@@ -157,7 +160,12 @@ impl Flusher {
             preallocator,
             active,
             next_generation,
+            compressor: None,
         })
+    }
+
+    pub(crate) fn enable_compression(&mut self) {
+        self.compressor.get_or_insert_default();
     }
 
     /// Writes and syncs everything queued. Any thread that has locked the flusher may call this:
@@ -232,6 +240,9 @@ impl Flusher {
     ) -> Result<(), StoreError> {
         let mut staged = StagedRecords::default();
         for record in records {
+            let compressor = self.compressor.as_mut();
+            let compressed = compressor.and_then(|compressor| record.compressed(compressor));
+            let record = compressed.as_ref().unwrap_or(record);
             let size = record.encoded_bytes() as u64;
             let full = self.active.as_ref().is_none_or(|active| {
                 let at = active.end + staged.bytes;

@@ -7,6 +7,7 @@
 
 mod block_writer;
 pub(crate) mod committed;
+mod compression;
 mod flusher;
 mod preallocation;
 pub(crate) mod record;
@@ -358,10 +359,10 @@ impl RaftLog {
         self.inner.close();
     }
 
-    /// Size of all records after `index`, on disk or queued.
-    #[must_use]
-    pub fn bytes_since(&self, index: u64) -> u64 {
-        self.inner.shared.state.lock().bytes_since(index)
+    /// Compresses large records from now on. [`DataDir::allow_compression`](crate::DataDir::allow_compression)
+    /// must come first. Compressed records can be read without this call.
+    pub fn enable_compression(&self) {
+        self.inner.flusher.lock().enable_compression();
     }
 
     /// Saves the vote. It is on disk when this returns.

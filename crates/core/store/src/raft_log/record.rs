@@ -13,6 +13,7 @@
 //! ```
 //! All numbers are little-endian. `size` is that of the whole record; the CRC covers everything
 //! except itself. After the last record there are zeros, or old records in a recycled file.
+//! Module `compression` describes records whose kind is 128 or more.
 //!
 //! Two fields make recovery exact:
 //!
@@ -26,6 +27,7 @@
 
 use bytes::Bytes;
 
+use super::compression::{Compressor, KIND_COMPRESSED, decompress};
 use crate::disk::{u32_at, u64_at};
 
 /// Size of a segment's header.
@@ -47,7 +49,7 @@ pub struct LogRecord {
     pub term: u64,
     /// The rest of the log id, as the consensus engine encodes it; at most 255 bytes.
     pub leader: Vec<u8>,
-    /// The type of the payload, as the caller numbers it.
+    /// The type of the payload, as the caller numbers it; below 128.
     pub kind: u8,
     /// The payload, in any number of parts. A record that was read from disk has one part, or none
     /// if the payload is empty.
@@ -69,6 +71,16 @@ impl LogRecord {
     #[must_use]
     pub fn payload_bytes(&self) -> usize {
         self.parts.iter().map(Bytes::len).sum()
+    }
+
+    /// The record to store in place of this one; `None` if compression gains nothing.
+    pub(crate) fn compressed(&self, compressor: &mut Compressor) -> Option<LogRecord> {
+        Some(LogRecord {
+            parts: vec![compressor.compress(&self.parts)?],
+            kind: self.kind | KIND_COMPRESSED,
+            leader: self.leader.clone(),
+            ..*self
+        })
     }
 
     /// Size of the record on disk.
@@ -217,20 +229,24 @@ impl<'a> RecordView<'a> {
         }
     }
 
-    /// The record for callers. `bytes` are those that were parsed; the payload shares them.
-    pub(crate) fn to_record(self, bytes: &Bytes) -> LogRecord {
-        let payload = bytes.slice(RECORD_HEADER_BYTES + self.leader.len()..self.size);
-        LogRecord {
+    /// The record for callers. `bytes` are those that were parsed; a payload that is not compressed
+    /// shares them. An error describes what is wrong.
+    pub(crate) fn to_record(self, bytes: &Bytes) -> Result<LogRecord, &'static str> {
+        let mut payload = bytes.slice(RECORD_HEADER_BYTES + self.leader.len()..self.size);
+        if self.kind & KIND_COMPRESSED != 0 {
+            payload = decompress(&payload)?;
+        }
+        Ok(LogRecord {
             index: self.index,
             term: self.term,
             leader: self.leader.to_vec(),
-            kind: self.kind,
+            kind: self.kind & !KIND_COMPRESSED,
             parts: if payload.is_empty() {
                 Vec::new()
             } else {
                 vec![payload]
             },
-        }
+        })
     }
 }
 
@@ -265,7 +281,7 @@ mod tests {
         let bytes = Bytes::from(bytes);
         let view = RecordView::parse(&bytes, 2).unwrap();
         assert_eq!(view.synced, 32);
-        let read = view.to_record(&bytes);
+        let read = view.to_record(&bytes).unwrap();
         assert_eq!(read.parts, [Bytes::from_static(b"abc")]);
         assert_eq!(read.id(), record.id());
         assert_eq!(LogId::decode(&record.id().encode()), Some(record.id()));

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
 use tidings_platform::fs::{File, FileExt as _};
 
+use super::compression::KIND_COMPRESSED;
 use super::record::{LogId, LogRecord, RECORD_BYTES_MAX, RecordView};
 use super::recovery::{FIRST_INDEX_MAX, RecoveredLog, Segment, TornTail};
 use super::sync_policy::SyncPolicy;
@@ -327,7 +328,7 @@ impl Shared {
                 RecordSource::Memory(cached) => {
                     records.extend(cached.iter().map(|record| LogRecord::clone(record)));
                 }
-                RecordSource::Disk(piece) => match piece.read() {
+                RecordSource::Disk(piece) => match piece.read(left) {
                     Ok(read) => records.extend(read),
                     Err(error) => {
                         // If the segment was purged and recycled meanwhile, this is not damage:
@@ -447,6 +448,7 @@ impl State {
                     limit: limit as u64,
                 })
             };
+            assert!(record.kind < KIND_COMPRESSED, "kinds are below 128");
             if record.leader.len() > usize::from(u8::MAX) {
                 return too_large("a log id", record.leader.len(), usize::from(u8::MAX));
             }
@@ -516,42 +518,20 @@ impl State {
     pub(crate) fn mark_all_flushed(&mut self) {
         self.flushed_next = self.next;
     }
-
-    /// Size of all records after `index`, on disk or queued.
-    pub(crate) fn bytes_since(&self, index: u64) -> u64 {
-        let from = index.saturating_add(1);
-        let on_disk: u64 = self
-            .segments
-            .iter()
-            .filter(|segment| segment.next() > from)
-            .map(|segment| {
-                let from = from.max(segment.first);
-                u64::from(segment.end - segment.span(from, from).0)
-            })
-            .sum();
-        let from = from.max(self.flushed_next);
-        let queued = self
-            .cache
-            .iter()
-            .rev()
-            .take_while(|record| record.index >= from);
-        on_disk
-            + queued
-                .map(|record| record.encoded_bytes() as u64)
-                .sum::<u64>()
-    }
 }
 
 impl DiskRange {
-    fn read(&self) -> Result<Vec<LogRecord>, StoreError> {
+    /// Reads records until their payloads reach `bytes_max`, but at least one. Payloads may be much
+    /// larger than their compressed form on disk.
+    fn read(&self, bytes_max: u64) -> Result<Vec<LogRecord>, StoreError> {
         let mut buffer = vec![0; self.bytes as usize];
         self.file
             .read_exact_at(&mut buffer, u64::from(self.offset))
             .map_err(StoreError::io("read", &self.path))?;
         let buffer = Bytes::from(buffer);
         let mut records = Vec::new();
-        let mut at = 0;
-        while at < buffer.len() {
+        let (mut at, mut bytes) = (0, 0);
+        while at < buffer.len() && (records.is_empty() || bytes < bytes_max) {
             let rest = buffer.slice(at..);
             let damaged =
                 |what| StoreError::damaged(&self.path, u64::from(self.offset) + at as u64, what);
@@ -559,7 +539,9 @@ impl DiskRange {
             if view.index != self.first + records.len() as u64 {
                 return Err(damaged("a record has the wrong index"));
             }
-            records.push(view.to_record(&rest));
+            let record = view.to_record(&rest).map_err(damaged)?;
+            bytes += record.payload_bytes() as u64;
+            records.push(record);
             at += view.size;
         }
         Ok(records)

@@ -533,7 +533,6 @@ fn segments_grow_in_steps_and_are_reused_after_a_purge() {
     assert_eq!(log.read(5..6).unwrap()[0].parts.concat(), large);
     assert_eq!(log.read_limited(0..6, 1).unwrap().len(), 1);
     assert_eq!(log.read_limited(1..6, 4 << 20).unwrap().len(), 2);
-    assert!(log.bytes_since(4) > 3 << 20 && log.bytes_since(4) < 4 << 20);
     log.purge_to(id(5)).unwrap();
     assert!(dir.path().join("spare.0.log").exists());
     append(&log, 6..8);
@@ -541,14 +540,8 @@ fn segments_grow_in_steps_and_are_reused_after_a_purge() {
     drop(log);
     let log = open(dir.path(), config);
     assert_eq!(payloads(&log), expected(6..8));
-    assert_eq!(
-        log.state().bytes,
-        fs::metadata(segment(dir.path(), 6))
-            .map(|_| log.bytes_since(0))
-            .unwrap()
-    );
     let file = fs::read(segment(dir.path(), 6)).unwrap();
-    let end = SEGMENT_HEADER_BYTES + log.bytes_since(0) as usize;
+    let end = SEGMENT_HEADER_BYTES + log.state().bytes as usize;
     assert!(
         file[end..].iter().any(|&byte| byte != 0),
         "old records of the recycled file"
@@ -832,4 +825,25 @@ fn small_single_appends_are_synced_by_the_appending_thread() {
         (0..21).for_each(|_| receiver.recv().unwrap());
         assert!(log.stats().flushes - before <= 3, "they share a sync");
     });
+}
+
+#[test]
+fn compressed_and_plain_records_are_read_alike() {
+    let dir = tempfile::tempdir().unwrap();
+    let records: Vec<_> = (0..20)
+        .map(|index| record(index, &vec![index as u8; 100_000]))
+        .collect();
+    let log = open(dir.path(), RaftLogConfig::default());
+    log.append_and_wait(records[..1].to_vec()).unwrap();
+    log.enable_compression();
+    log.append_and_wait(records[1..].to_vec()).unwrap();
+    assert!((100_000..120_000).contains(&log.state().bytes));
+    log.truncate_after(17).unwrap();
+    drop(log);
+
+    let log = open(dir.path(), RaftLogConfig::default());
+    assert_eq!(log.state().last, Some(id(17)));
+    assert_eq!(log.read(0..18).unwrap(), records[..18]);
+    // The limit is that of memory, although all these records together are smaller on disk.
+    assert_eq!(log.read_limited(1..18, 150_000).unwrap(), records[1..3]);
 }
