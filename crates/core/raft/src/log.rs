@@ -70,6 +70,8 @@ struct LogCache {
     /// Decoded consecutive entries, the last of which is `last`.
     recent: VecDeque<LogEntry>,
     recent_bytes: usize,
+    /// Whether entries stay in `recent` after they were applied.
+    keeps_applied: bool,
 }
 
 /// How far the log is committed and flushed.
@@ -127,6 +129,7 @@ impl Log {
             ballot,
             recent: VecDeque::new(),
             recent_bytes: 0,
+            keeps_applied: true,
         };
         Ok(Log {
             shared: Arc::new(Shared {
@@ -176,8 +179,17 @@ impl Log {
         self.shared.bytes_since_snapshot.load(Ordering::Relaxed)
     }
 
+    /// From now on, entries leave the cache when they are applied. Only Raft followers would need them later.
+    pub fn evict_applied_entries(&self) {
+        self.shared.cache.lock().keeps_applied = false;
+    }
+
     /// Counts an entry that is being applied.
-    pub fn add_bytes_since_snapshot(&self, entry: &LogEntry) {
+    pub fn record_applied(&self, entry: &LogEntry) {
+        let mut cache = self.shared.cache.lock();
+        if !cache.keeps_applied {
+            cache.evict_up_to(entry.log_id.index);
+        }
         self.shared
             .bytes_since_snapshot
             .fetch_add(record::memory_bytes(entry) as u64, Ordering::Relaxed);
@@ -369,14 +381,15 @@ impl LogCache {
         self.first = self.first.filter(|&first| first < end);
     }
 
-    fn purge(&mut self, upto: EntryId) {
-        while self
-            .recent
-            .front()
-            .is_some_and(|entry| entry.log_id.index <= upto.index)
-        {
+    fn evict_up_to(&mut self, index: u64) {
+        let is_evicted = |entry: &LogEntry| entry.log_id.index <= index;
+        while self.recent.front().is_some_and(is_evicted) {
             self.pop_front();
         }
+    }
+
+    fn purge(&mut self, upto: EntryId) {
+        self.evict_up_to(upto.index);
         self.purged = Some(upto);
         if self.last.is_none_or(|last| last.index <= upto.index) {
             self.last = Some(upto);

@@ -500,7 +500,7 @@ impl Machine {
     }
 
     fn apply_entry(&mut self, entry: LogEntry) -> Result<Outcomes, ApplyFailure> {
-        self.shared.log.add_bytes_since_snapshot(&entry);
+        self.shared.log.record_applied(&entry);
         let outcomes = match entry.payload {
             EntryPayload::Blank => Outcomes(Vec::new()),
             EntryPayload::Normal(proposal) => Outcomes(self.apply_batch(&proposal.batch)?),

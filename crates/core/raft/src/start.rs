@@ -81,8 +81,9 @@ pub(crate) async fn start(
     let (data_dir, mut machine) = files.into_machine(config, runtime.clone(), &fault)?;
     let machine_ended = machine.end_signal();
     let shared = machine.shared();
-    if peers.is_some() {
-        shared.stop_on_damage();
+    match peers {
+        Some(_) => shared.stop_on_damage(),
+        None => shared.log.evict_applied_entries(),
     }
 
     let entries_kept = match peers {
