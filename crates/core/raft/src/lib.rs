@@ -45,6 +45,7 @@ mod replica;
 mod retention;
 mod running;
 mod runtime;
+mod save_schedule;
 mod space;
 mod start;
 mod state_limit;

@@ -39,15 +39,13 @@ use crate::{
     log::Log,
     peers::PartialSnapshot,
     rebuild,
+    save_schedule::SaveSchedule,
     space::DiskSpace,
     type_config::{EntryId, LogEntry, Outcomes, StoredMembers, TypeConfig},
 };
 
 /// Space that a snapshot needs in addition to its state: the header, and file system overhead.
 const SNAPSHOT_OVERHEAD_BYTES: u64 = 1024 * 1024;
-
-/// How long applied entries wait until the history and the commit position are written.
-const SAVE_DELAY: Duration = Duration::from_millis(50);
 
 /// How often the progress of re-applying the log is logged.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
@@ -87,7 +85,7 @@ pub(crate) struct MachineShared {
     pub space: DiskSpace,
     /// Time of the newest applied batch, in microseconds.
     newest_time: AtomicI64,
-    save_planned: AtomicBool,
+    save_schedule: Arc<SaveSchedule>,
     snapshot_in_progress: AtomicBool,
     /// Space needed for a postponed snapshot; 0 if none is postponed.
     postponed_snapshot_bytes: AtomicU64,
@@ -187,7 +185,7 @@ impl MachineShared {
             frames_applied: AtomicU64::new(0),
             space,
             newest_time: AtomicI64::new(Timestamp::MIN.as_unix_micros()),
-            save_planned: AtomicBool::new(false),
+            save_schedule: Arc::default(),
             snapshot_in_progress: AtomicBool::new(false),
             postponed_snapshot_bytes: AtomicU64::new(0),
             snapshot_lock: Mutex::default(),
@@ -289,19 +287,18 @@ impl MachineShared {
     }
 
     /// Plans to [save](MachineShared::save) what was applied, on another thread. Entries that are applied meanwhile
-    /// are included: writing for each of them would delay its publisher.
+    /// are included.
     fn save_soon(self: &Arc<Self>) {
-        let planned = &self.save_planned;
-        if planned.load(Ordering::Relaxed) || planned.swap(true, Ordering::AcqRel) {
+        if !self.save_schedule.plan() {
             return;
         }
-        let machine = Arc::downgrade(self);
+        let (machine, schedule) = (Arc::downgrade(self), self.save_schedule.clone());
         self.runtime.spawn(async move {
-            tokio::time::sleep(SAVE_DELAY).await;
+            schedule.wait_until_due().await;
             if let Some(machine) = machine.upgrade() {
                 let runtime = machine.runtime.clone();
                 tidings_platform::spawn_blocking_on(&runtime, move || {
-                    machine.save_planned.store(false, Ordering::Release);
+                    schedule.begin();
                     machine.save();
                 });
             }
@@ -527,6 +524,7 @@ impl Machine {
             let mut history = shared.history.lock();
             if let Some(frames) = &frames {
                 history.append(frames)?;
+                shared.save_schedule.add_bytes(frames.bytes.len());
             }
             if seal_segment && let Some(pending) = history.seal()? {
                 shared.sync_segment_in_background(pending);

@@ -25,7 +25,7 @@ const GATHERED_BYTES_MAX: usize = 16 << 20;
 /// Size of the written lines from which the system begins to write them to disk. Without this, the lines of all servers
 /// would reach their disks at the same moment, when the servers seal their segments, and every flush of the Raft log
 /// would wait behind tens of mebibytes. These steps are not synced: a sync would delay the flushes as well.
-const WRITE_BACK_BYTES: u64 = 2 << 20;
+const WRITE_BACK_BYTES: u64 = 256 << 10;
 
 /// A segment that is not complete on disk yet.
 #[derive(Debug)]
