@@ -114,10 +114,8 @@ impl Replica {
     ) -> Result<Replica, OpenError> {
         let runtime = Handle::current();
         // Opening blocks on files, so it must not run on a worker thread.
-        let started = tidings_platform::spawn_blocking_future(&runtime, {
-            let runtime = runtime.clone();
-            async move { start(config, peers, runtime).await }
-        });
+        let starting = start(config, peers, runtime.clone());
+        let started = tidings_platform::spawn_blocking_future(&runtime, starting);
         let started = started.await.unwrap_or_else(|error| {
             Err(OpenError::Engine {
                 reason: format!("opening ended with a panic ({error})"),

@@ -4,6 +4,7 @@ use std::{
     time::Duration,
 };
 
+use futures_util::future::BoxFuture;
 use openraft::{Config, Raft, RaftMetrics, SnapshotPolicy, async_runtime::WatchReceiver};
 use parking_lot::Mutex;
 use tidings_event::Index;
@@ -63,7 +64,17 @@ const ENTRY_BYTES_MAX: usize = RaftLog::RECORD_BYTES_MAX - (1 << 20);
 /// run on a worker thread.
 ///
 /// Subscribers are notified on `runtime`.
-pub(crate) async fn start(
+pub(crate) fn start(
+    config: ReplicaConfig,
+    peers: Option<PeersConfig>,
+    runtime: Handle,
+) -> BoxFuture<'static, Result<RunningReplica, OpenError>> {
+    // Boxed, so that the engine is compiled once, in this crate. An `async fn` is compiled in each crate that awaits
+    // it, and the profile `release` does not optimize the crate of the program.
+    Box::pin(open_and_start(config, peers, runtime))
+}
+
+async fn open_and_start(
     config: ReplicaConfig,
     peers: Option<PeersConfig>,
     runtime: Handle,

@@ -12,6 +12,7 @@ use axum::body::Body;
 use axum::response::Response;
 use axum::routing::future::RouteFuture;
 use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
 use http::Request;
 use hyper::body::Incoming;
 use hyper::server::conn::{http1, http2};
@@ -91,7 +92,16 @@ impl ApiServer {
 
     /// Serves `listener` until `shutdown` completes. Then it accepts no more connections, ends every stream
     /// cleanly, waits up to [`shutdown_grace`](HttpConfig::shutdown_grace) for requests in flight, and returns.
-    pub async fn run(self, listener: TcpListener, shutdown: impl Future<Output = ()>) {
+    pub async fn run(self, listener: TcpListener, shutdown: impl Future<Output = ()> + Send) {
+        self.run_boxed(listener, Box::pin(shutdown)).await;
+    }
+
+    /// Neither generic nor `async`, so that the HTTP library is compiled once, in this crate, and not in each caller's.
+    fn run_boxed(self, listener: TcpListener, shutdown: BoxFuture<'_, ()>) -> BoxFuture<'_, ()> {
+        Box::pin(self.accept(listener, shutdown))
+    }
+
+    async fn accept(self, listener: TcpListener, mut shutdown: BoxFuture<'_, ()>) {
         let http = &self.app.config.http;
         let slots = Arc::new(Semaphore::new(
             http.connections_max.min(Semaphore::MAX_PERMITS),
@@ -100,7 +110,6 @@ impl ApiServer {
         let kill = CancellationToken::new();
         let protocols = Arc::new(Protocols::new(http));
         tokio::spawn(revoke_outdated_callers(Arc::clone(&self.app)));
-        let mut shutdown = pin!(shutdown);
         let mut pause = ACCEPT_PAUSE_MIN;
         let mut is_stopping = false;
 
