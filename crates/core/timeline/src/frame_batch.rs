@@ -1,4 +1,4 @@
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use tidings_event::{Digest, Filter, Index, RouteHash, Timestamp, make_readable};
@@ -27,6 +27,8 @@ pub struct FrameBatch {
     /// The hashes by which subscribers are found.
     pub routes: Routes,
     names: TopicNamespaces,
+    /// The result of [`FrameBatch::into_readable`]; `None` if that is this batch.
+    readable: OnceLock<Option<Arc<FrameBatch>>>,
 }
 
 /// The route hashes of a batch's events, in order.
@@ -178,6 +180,7 @@ impl FrameBatchBuilder {
             time,
             routes: self.routes,
             names: self.names,
+            readable: OnceLock::new(),
         }
     }
 }
@@ -243,17 +246,20 @@ impl FrameBatch {
 
     /// The batch for subscribers, with payloads that every client can read: see [`make_readable`]. Its
     /// checksums remain those of the stored lines.
+    ///
+    /// Only the first call checks the payloads, so a server without subscribers never does.
     pub(crate) fn into_readable(self: Arc<FrameBatch>) -> Arc<FrameBatch> {
-        // Almost always, nothing has to be replaced.
-        let Some(bytes) = make_readable(&self.bytes) else {
-            return self;
-        };
-        let newlines = memchr::memchr_iter(b'\n', &bytes);
-        Arc::new(FrameBatch {
-            ends: newlines.map(|newline| newline as u32 + 1).collect(),
-            bytes: bytes.into(),
-            ..FrameBatch::clone(&self)
-        })
+        let replaced = self.readable.get_or_init(|| {
+            // Almost always, nothing has to be replaced.
+            let bytes = make_readable(&self.bytes)?;
+            let newlines = memchr::memchr_iter(b'\n', &bytes);
+            Some(Arc::new(FrameBatch {
+                ends: newlines.map(|newline| newline as u32 + 1).collect(),
+                bytes: bytes.into(),
+                ..FrameBatch::clone(&self)
+            }))
+        });
+        replaced.clone().unwrap_or(self)
     }
 
     /// Approximate memory use in bytes.

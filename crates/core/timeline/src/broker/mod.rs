@@ -121,15 +121,12 @@ impl Broker {
 
     /// Distributes frames. They must directly follow the newest frame, and already be readable in the history.
     pub fn append(&self, frames: Arc<FrameBatch>) {
-        let frames = frames.into_readable();
         self.ring.push(Arc::clone(&frames));
         self.router.route(&frames);
         // Later subscriptions find the frames in the ring.
         match self.router.len() {
             0 => {}
-            few if few <= INLINE_WAKE_MAX => {
-                self.router.wake();
-            }
+            few if few <= INLINE_WAKE_MAX => self.router.wake(),
             _ => self.appended.notify_one(),
         }
     }

@@ -157,7 +157,8 @@ impl Subscription {
                     .read(self.cursor.next(), self.broker.config.chunk_bytes)
                 {
                     RingRead::Batches(batches) => {
-                        self.ready.extend(batches);
+                        self.ready
+                            .extend(batches.into_iter().map(FrameBatch::into_readable));
                         continue;
                     }
                     RingRead::Evicted => {
@@ -262,7 +263,7 @@ impl Subscription {
                 (Some(ordinal), Some(batch)) => (batch, ordinal),
                 _ => match self.broker.ring.read(frame, 1) {
                     RingRead::Batches(mut batches) => {
-                        let batch = batches.swap_remove(0);
+                        let batch = batches.swap_remove(0).into_readable();
                         let Some(ordinal) = batch.ordinal(frame) else {
                             break;
                         };
