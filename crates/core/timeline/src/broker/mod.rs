@@ -51,7 +51,7 @@ pub struct BrokerConfig {
     /// the delay, each finds more frames under load. Default 4 µs.
     pub wake_delay_per_subscription: Duration,
     /// The same for subscriptions to some topics or keys. Each event wakes different ones, so it takes longer
-    /// until several events have gathered for one of them. Default 30 µs.
+    /// until several events have gathered for one of them. Default 25 µs.
     pub wake_delay_per_filtered_subscription: Duration,
     /// Upper limit of the delay. Default 30 ms.
     pub wake_delay_max: Duration,
@@ -65,7 +65,7 @@ impl Default for BrokerConfig {
             history_read_bytes: 480 << 10,
             history_buffer_bytes_max: 256 << 20,
             wake_delay_per_subscription: Duration::from_micros(4),
-            wake_delay_per_filtered_subscription: Duration::from_micros(30),
+            wake_delay_per_filtered_subscription: Duration::from_micros(25),
             wake_delay_max: Duration::from_millis(30),
         }
     }
@@ -142,7 +142,7 @@ impl Broker {
     {
         while !self.is_closed() {
             self.appended.notified().await;
-            let woken = self.router.wake();
+            let woken = self.router.wake_in_turns().await;
             let config = &self.config;
             let pause = config.wake_delay_per_subscription.saturating_mul(woken.any)
                 + config

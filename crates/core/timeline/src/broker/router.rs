@@ -11,6 +11,10 @@ use crate::FrameBatch;
 /// Maximum number of hints for a subscription; beyond it, the subscription has to scan all frames.
 pub(super) const HINTS_MAX: usize = 4_096;
 
+/// Subscriptions with hints that are woken at a time. Sending to them takes about as long as a sync of the log, so they
+/// use the time in which publishers wait for the disk anyway.
+pub(super) const WAKES_PER_TURN: usize = 64;
+
 /// Finds the subscriptions that match new frames, gives them hints, and wakes them.
 pub(super) struct Router {
     table: RwLock<Table>,
@@ -121,6 +125,12 @@ impl Notifier {
         !self.dirty.swap(true, Ordering::SeqCst)
     }
 
+    fn wake_for_hints(&self) {
+        // Clear the flag first, so that hints from now on cause another wake-up.
+        self.dirty.store(false, Ordering::SeqCst);
+        self.waker.wake();
+    }
+
     fn hints(&self) -> MutexGuard<'_, Hints> {
         self.hints.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -227,14 +237,37 @@ impl Router {
         self.routed.store(frames.last().get(), Ordering::SeqCst);
     }
 
-    /// Wakes all subscriptions with new frames; returns how many.
-    pub(super) fn wake(&self) -> Woken {
-        let dirty = std::mem::take(&mut *self.dirty.lock().unwrap_or_else(PoisonError::into_inner));
-        for notifier in &dirty {
-            // Clear the flag first, so that hints from now on cause another wake-up.
-            notifier.dirty.store(false, Ordering::SeqCst);
-            notifier.waker.wake();
+    /// Wakes all subscriptions with new frames.
+    pub(super) fn wake(&self) {
+        for notifier in self.take_dirty() {
+            notifier.wake_for_hints();
         }
+        self.wake_any();
+    }
+
+    /// Like [`Router::wake`], but lets other tasks run in between: otherwise publishers would wait behind thousands
+    /// of subscriptions, while the disk is idle. Returns how many it has woken.
+    pub(super) async fn wake_in_turns(&self) -> Woken {
+        let any = self.wake_any();
+        let dirty = self.take_dirty();
+        for (turn, notifiers) in dirty.chunks(WAKES_PER_TURN).enumerate() {
+            if turn > 0 {
+                tokio::task::yield_now().await;
+            }
+            for notifier in notifiers {
+                notifier.wake_for_hints();
+            }
+        }
+        let routed = dirty.len() as u32;
+        Woken { any, routed }
+    }
+
+    fn take_dirty(&self) -> Vec<Arc<Notifier>> {
+        std::mem::take(&mut *self.dirty.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Wakes the subscriptions without specific topics or keys; returns how many.
+    fn wake_any(&self) -> u32 {
         let any: Vec<Waker> = {
             let table = self.table.read().unwrap_or_else(PoisonError::into_inner);
             table
@@ -243,10 +276,7 @@ impl Router {
                 .filter_map(|notifier| notifier.waker.take())
                 .collect()
         };
-        let woken = Woken {
-            any: any.len() as u32,
-            routed: dirty.len() as u32,
-        };
+        let woken = any.len() as u32;
         any.into_iter().for_each(Waker::wake);
         woken
     }

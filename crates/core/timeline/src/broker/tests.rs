@@ -59,6 +59,7 @@ mod subscriptions {
     use std::time::Duration;
 
     use bytes::Bytes;
+    use futures_util::FutureExt as _;
     use proptest::prelude::*;
     use tidings_event::{DigestFilter, Filter, FrameView, NamespaceSet, TopicSet};
 
@@ -253,10 +254,41 @@ mod subscriptions {
         assert_eq!(read_up_to(&mut jobs, 6_002).await, vec![6_002]);
     }
 
+    #[tokio::test]
+    async fn g8_other_tasks_run_while_many_filtered_subscriptions_are_woken() {
+        use crate::broker::router::WAKES_PER_TURN;
+
+        let mut fixture = Fixture::new(BrokerConfig::default());
+        let reader = |_| {
+            let mut subscription = fixture.broker.subscribe(filter(&["T:k"], None), Index(1));
+            tokio::spawn(async move { subscription.next().await.unwrap() })
+        };
+        let readers: Vec<_> = (0..20 * WAKES_PER_TURN).map(reader).collect();
+        // Tasks run in order, so all readers wait after this one has run.
+        tokio::spawn(async {}).await.unwrap();
+        fixture.publish(group(1, |_| event("T", "k", "default")));
+        let other_task = tokio::spawn(async move {
+            let mut before = 0;
+            while before < readers.len() {
+                tokio::task::yield_now().await;
+                let served = readers.iter().filter(|it| it.is_finished()).count();
+                assert!(
+                    served - before <= 3 * WAKES_PER_TURN,
+                    "{before} to {served}"
+                );
+                before = served;
+            }
+        });
+        other_task.await.unwrap();
+    }
+
     /// Earlier versions accepted numbers that common JSON parsers reject.
     #[tokio::test]
     async fn stored_frames_are_sent_with_readable_payloads() {
         let mut fixture = Fixture::new(small());
+        // It waits already, so it will follow hints.
+        let mut routed = fixture.broker.subscribe(filter(&["T"], None), Index(1));
+        assert!(routed.next().now_or_never().is_none());
         let json = br#"{"Topic":"T","Type":"T","Payload":{"n":123456}}"#;
         let stored = group(1, |_| NewEvent::parse(json).unwrap()).into_bytes();
         let number = stored.windows(6).position(|bytes| bytes == b"123456");
@@ -268,8 +300,8 @@ mod subscriptions {
         });
         fixture.publish(group(1, |_| event("T", "k", "default")));
         let from_history = Broker::new(fixture.history.clone(), Index(2), small());
-        for broker in [&fixture.broker, &from_history] {
-            let mut subscription = broker.subscribe(Filter::everything(), Index(1));
+        let subscribe = |broker: &Arc<Broker>| broker.subscribe(Filter::everything(), Index(1));
+        for mut subscription in [routed, subscribe(&fixture.broker), subscribe(&from_history)] {
             let mut bytes = Vec::new();
             while subscription.cursor() < Index(2) {
                 bytes.extend_from_slice(&subscription.next().await.unwrap().bytes);
