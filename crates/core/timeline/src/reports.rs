@@ -68,8 +68,8 @@ pub(crate) type ReportedEvents = RedBlackTreeMapSync<Index, Arc<ReportedEvent>>;
 #[derive(Debug, Default)]
 pub(crate) struct Reports {
     by_index: ReportedEvents,
-    /// The events that further reports can join, oldest first.
-    by_key: BTreeMap<u128, Vec<Index>>,
+    /// The events that further reports can join, oldest first, each with the node that reported it first.
+    by_key: BTreeMap<u128, Vec<(Index, Arc<str>)>>,
     /// Total number of reports.
     count: usize,
 }
@@ -96,8 +96,10 @@ impl ReportedEvent {
 impl Reports {
     /// Adds a report to a matching event and returns its index; `None` if there is no such event.
     pub(crate) fn join(&mut self, key: u128, report: &Report) -> Option<Index> {
-        let mut indexes = self.by_key.get(&key)?.iter().copied();
-        let index = indexes.find(|index| {
+        // In a flood, one node has reported all these events. They need not be looked up.
+        let joinable = self.by_key.get(&key)?.iter();
+        let mut of_others = joinable.filter(|(_, first)| *first != report.node);
+        let &(index, _) = of_others.find(|(index, _)| {
             let event = self.by_index.get(index);
             event.is_some_and(|event| event.can_be_joined_by(report))
         })?;
@@ -120,7 +122,7 @@ impl Reports {
         if indexes.len() >= JOINABLE_EVENTS_PER_KEY_MAX {
             indexes.remove(0);
         }
-        indexes.push(index);
+        indexes.push((index, Arc::clone(&event.reports[0].node)));
         self.count += event.reports.len();
         self.by_index.insert_mut(index, Arc::new(event));
     }
@@ -150,7 +152,7 @@ impl Reports {
         self.by_index.remove_mut(&index);
         self.count -= event.reports.len();
         if let Some(indexes) = self.by_key.get_mut(&event.key) {
-            indexes.retain(|other| *other != index);
+            indexes.retain(|(other, _)| *other != index);
             if indexes.is_empty() {
                 self.by_key.remove(&event.key);
             }

@@ -290,6 +290,7 @@ impl StateMachine {
             return rejection;
         }
         let create_index = before.map(|entry| entry.create_index);
+        self.entries_bytes -= before.map_or(0, |before| before.bytes());
         frames.push(std::iter::once(change.event));
         self.index = frames.last();
         let entry = Entry {
@@ -325,10 +326,9 @@ impl StateMachine {
         Outcome::Deleted { index: self.index }
     }
 
+    /// If this replaces an entry, the caller has subtracted its size.
     pub(crate) fn insert_entry(&mut self, entry: Entry) {
-        let before = self.entries.get(&entry.name).map_or(0, |it| it.bytes());
         self.entries_bytes += entry.bytes();
-        self.entries_bytes -= before;
         self.entries.insert_mut(entry.name.clone(), Arc::new(entry));
     }
 

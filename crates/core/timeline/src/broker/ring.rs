@@ -105,7 +105,11 @@ impl Ring {
         if from < batches.oldest {
             return RingRead::Evicted;
         }
-        let at = batches.queue.partition_point(|batch| batch.last() < from);
+        let at = match batches.queue.back() {
+            // Most readers keep up. A search would load a dozen old batches into the processor's cache.
+            Some(newest) if newest.first <= from => batches.queue.len() - 1,
+            _ => batches.queue.partition_point(|batch| batch.last() < from),
+        };
         let mut found = Vec::new();
         let mut bytes = 0;
         for batch in batches.queue.range(at..) {
