@@ -127,6 +127,8 @@ impl ListenAddresses {
 pub struct AgentStatus {
     /// Whether the agent is the leader.
     pub is_leader: bool,
+    /// The Raft term, which each election increases.
+    pub term: u64,
     /// Index of the newest frame that the agent stores.
     pub newest_index: u64,
     /// Size of the history on disk.
@@ -145,6 +147,7 @@ impl AgentStatus {
         };
         Ok(Self {
             is_leader: status["Role"] == "leader",
+            term: number("/Term")?,
             newest_index: number("/Timeline/Newest")?,
             history_bytes: number("/Storage/HistoryBytes")?,
             streams: number("/Http/Streams")?,

@@ -25,6 +25,7 @@ const SEQUENCE_AT: usize = 13;
 const SENT_AT: usize = 41;
 const SENT_LABEL: &[u8] = br#"","SentNs":""#;
 const FILL_LABEL: &[u8] = br#"","Fill":""#;
+const FILL_AT: usize = SENT_AT + DIGITS + FILL_LABEL.len();
 const END: &[u8] = br#""}"#;
 
 /// Nanoseconds since the first call in this process, from a monotonic clock.
@@ -36,6 +37,8 @@ pub fn now_ns() -> u64 {
 /// A payload whose two numbers can be set.
 pub struct Payload {
     bytes: [u8; PAYLOAD_BYTES],
+    /// State of the generator of random letters; `None` while all payloads have the same fill.
+    random: Option<u64>,
 }
 
 impl Payload {
@@ -52,21 +55,31 @@ impl Payload {
         put(SENT_LABEL);
         put(&[b'0'; DIGITS]);
         put(FILL_LABEL);
-        let fill_from = at;
-        for (offset, byte) in bytes[fill_from..PAYLOAD_BYTES - END.len()]
+        for (offset, byte) in bytes[FILL_AT..PAYLOAD_BYTES - END.len()]
             .iter_mut()
             .enumerate()
         {
             *byte = b'a' + (offset % 26) as u8;
         }
         bytes[PAYLOAD_BYTES - END.len()..].copy_from_slice(END);
-        Self { bytes }
+        Self {
+            bytes,
+            random: None,
+        }
+    }
+
+    /// From now on, fills each payload with other random letters, in which LZ4 finds no repetitions.
+    pub fn randomize(&mut self) {
+        self.random = Some(1);
     }
 
     /// Sets the two numbers, and returns the payload.
     pub fn stamp(&mut self, sequence: u64, sent_ns: u64) -> &[u8; PAYLOAD_BYTES] {
         write_digits(&mut self.bytes[SEQUENCE_AT..SEQUENCE_AT + DIGITS], sequence);
         write_digits(&mut self.bytes[SENT_AT..SENT_AT + DIGITS], sent_ns);
+        if let Some(state) = &mut self.random {
+            write_random_letters(&mut self.bytes[FILL_AT..PAYLOAD_BYTES - END.len()], state);
+        }
         &self.bytes
     }
 }
@@ -75,6 +88,17 @@ fn write_digits(into: &mut [u8], mut number: u64) {
     for byte in into.iter_mut().rev() {
         *byte = b'0' + (number % 10) as u8;
         number /= 10;
+    }
+}
+
+/// Writes `A` to `P` and `a` to `p`, eight for each step of a xorshift generator: the load generator has little time.
+fn write_random_letters(into: &mut [u8], state: &mut u64) {
+    for letters in into.chunks_mut(8) {
+        *state ^= *state << 13;
+        *state ^= *state >> 7;
+        *state ^= *state << 17;
+        let random = state.to_le_bytes().map(|byte| b'A' + (byte & 0x2f));
+        letters.copy_from_slice(&random[..letters.len()]);
     }
 }
 
@@ -229,5 +253,15 @@ mod tests {
     fn foreign_payload_is_an_error() {
         let mut deliveries = Deliveries::new(ExpectedEvents::Any);
         assert!(deliveries.record(b"{}").is_err());
+    }
+
+    #[test]
+    fn random_payloads_differ_and_stay_json() {
+        let mut payload = Payload::new();
+        payload.randomize();
+        let mut next = || serde_json::from_slice::<serde_json::Value>(payload.stamp(7, 0)).unwrap();
+        let (first, second) = (next(), next());
+        assert_ne!(first["Fill"], second["Fill"]);
+        assert_eq!(second["Sequence"], "0000000000000007");
     }
 }

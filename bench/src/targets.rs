@@ -16,15 +16,19 @@ use crate::workloads::{ADDED_CASES, SHARED_CASE};
 const ALTERNATIVES: [System; 3] = [System::Nats, System::RedisAlways, System::Etcd];
 
 const PUBLISH_REDIS_RATIO_MIN: f64 = 1.5;
+/// Cases with one event in flight on each connection: the least rate and the most CPU time, as ratios to Redis.
+const PUBLISH_ONE_BY_ONE_RATIOS: [(&str, f64, f64); 2] =
+    [("16 × 1", 1.2, 1.2), ("1 × 1", 1.0, 1.5)];
 const PUBLISH_ETCD_RATIO_MIN: f64 = 10.0;
 const PUBLISH_TLS_CPU_RATIO_MAX: f64 = 1.3;
 const FANOUT_RATIO_MIN: f64 = 2.5;
 const FANOUT_BARE_RATIO_MIN: f64 = 0.7;
 const REPLAY_RATIO_MIN: f64 = 3.0;
-const FILTERED_RATIO_MIN: f64 = 5.0;
-const LATENCY_RATIO_MAX: f64 = 1.0;
+const FILTERED_RATIO_MIN: f64 = 6.0;
+const LATENCY_RATIO_MAX: f64 = 0.9;
 const IDLE_KIB_MAX: f64 = 5.0;
-const CLUSTER_PUBLISH_NATS_RATIO_MIN: f64 = 1.0;
+const CLUSTER_PUBLISH_NATS_RATIO_MIN: f64 = 2.0;
+const CLUSTER_PUBLISH_ETCD_RATIO_MIN: f64 = 12.0;
 const FAILOVER_MS_MAX: f64 = 800.0;
 const CATCH_UP_MB_RATE_MIN: f64 = 50.0;
 const RELAY_ADDED_US_MAX: f64 = 1_000.0;
@@ -115,7 +119,7 @@ fn case_targets(results: &Results, workload: Workload, case: &str) -> Vec<Target
     match workload {
         Workload::Publish if results.deployment.is_cluster() && case == "16 × 64" => {
             vec![
-                ratio_to("etcd", PUBLISH_ETCD_RATIO_MIN, rate(System::Etcd)),
+                ratio_to("etcd", CLUSTER_PUBLISH_ETCD_RATIO_MIN, rate(System::Etcd)),
                 ratio_to("nats", CLUSTER_PUBLISH_NATS_RATIO_MIN, rate(System::Nats)),
             ]
         }
@@ -136,6 +140,22 @@ fn case_targets(results: &Results, workload: Workload, case: &str) -> Vec<Target
                 ),
             ),
         ],
+        Workload::Publish if !results.deployment.is_cluster() => PUBLISH_ONE_BY_ONE_RATIOS
+            .into_iter()
+            .filter(|(name, ..)| *name == case)
+            .flat_map(|(_, rate_min, cpu_max)| {
+                let redis_cpu = results.median(workload, case, System::RedisAlways, cpu);
+                [
+                    ratio_to("redis-always", rate_min, rate(System::RedisAlways)),
+                    Target::new(
+                        format!("server CPU of {workload} {case} ÷ redis-always"),
+                        " ×",
+                        Bound::AtMost(cpu_max),
+                        ratio(ours(cpu), redis_cpu),
+                    ),
+                ]
+            })
+            .collect(),
         Workload::Fanout
             if case
                 .parse()
@@ -281,7 +301,7 @@ mod tests {
             &[
                 (System::Tidings, 90.0),
                 (System::Nats, 100.0),
-                (System::Etcd, 9.0),
+                (System::Etcd, 7.5),
             ],
         );
         measured.extend([
@@ -299,7 +319,7 @@ mod tests {
         assert_eq!(
             found,
             vec![
-                (Some(10.0), Verdict::Met),
+                (Some(12.0), Verdict::Met),
                 (Some(0.9), Verdict::Missed),
                 (Some(1_550.0), Verdict::Missed),
                 (Some(600.0), Verdict::Met),

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,7 +18,7 @@ use crate::webhook_receiver;
 
 /// The port to which Gluster's daemons send.
 // glusterfs: events.c EVENT_PORT
-const PORT: u16 = 55_555;
+pub const GLUSTER_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 55_555);
 /// The folder from which `glustereventsd` reads its configuration.
 const STATE: &str = "/var/lib/glusterd";
 /// The pause between two datagrams while the daemon starts.
@@ -35,6 +35,8 @@ pub enum DaemonKind {
 
 /// The programs of both daemons.
 pub struct Programs {
+    /// Where the daemon receives datagrams.
+    pub address: SocketAddr,
     /// The tidings program.
     pub tidings: PathBuf,
     /// The `glustereventsd` program.
@@ -75,14 +77,18 @@ impl Daemon {
                 start_glustereventsd(&programs.glustereventsd, &url, folder)?
             }
             DaemonKind::Tidings => {
-                let arguments = [&["--dev".into()], &gluster_port_arguments()[..]].concat();
+                let arguments = [
+                    &["--dev".into()],
+                    &gluster_port_arguments(programs.address)[..],
+                ]
+                .concat();
                 let folder = folder.join("tidings");
                 let (server, listening) = agent::launch(&programs.tidings, &folder, &arguments)?;
                 agent::add_webhook(listening.http, "bench", &webhook(&url))?;
                 server
             }
         };
-        Daemon::new(kind, arrivals, server, None)
+        Daemon::new(programs.address.port(), kind, arrivals, server, None)
     }
 
     /// Starts a relay, and a server that stores the timeline and delivers to the webhook.
@@ -95,22 +101,29 @@ impl Daemon {
         fs::write(&config, format!("[relay]\nservers = [\"{}\"]\n", at.http))?;
         let arguments = [
             &["--config".into(), config.into()],
-            &gluster_port_arguments()[..],
+            &gluster_port_arguments(programs.address)[..],
         ]
         .concat();
         let folder = folder.join("agent");
         let (agent, _) = agent::launch(&programs.tidings, &folder, &arguments)?;
-        Daemon::new(DaemonKind::Tidings, arrivals, agent, Some(timeline))
+        Daemon::new(
+            programs.address.port(),
+            DaemonKind::Tidings,
+            arrivals,
+            agent,
+            Some(timeline),
+        )
     }
 
     fn new(
+        port: u16,
         kind: DaemonKind,
         arrivals: Arc<Arrivals>,
         server: Server,
         timeline: Option<Server>,
     ) -> Result<Daemon> {
         let sender = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
-        sender.connect((Ipv4Addr::LOCALHOST, PORT))?;
+        sender.connect((Ipv4Addr::LOCALHOST, port))?;
         let mut daemon = Daemon {
             kind,
             arrivals,
@@ -178,9 +191,8 @@ fn start_glustereventsd(program: &Path, url: &str, folder: &Path) -> Result<Serv
     )
 }
 
-/// The arguments with which an agent listens on Gluster's port.
-fn gluster_port_arguments() -> [OsString; 2] {
-    let address = SocketAddr::from((Ipv4Addr::UNSPECIFIED, PORT));
+/// The arguments with which an agent receives Gluster's datagrams.
+fn gluster_port_arguments(address: SocketAddr) -> [OsString; 2] {
     ["--gluster-udp".into(), address.to_string().into()]
 }
 

@@ -1,5 +1,6 @@
 //! The workloads that send datagrams: rate, burst and latency, and the daemon's memory.
 
+use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -7,6 +8,7 @@ use anyhow::Result;
 
 use super::daemon::{Daemon, DaemonKind};
 use super::report::{Report, Row};
+use crate::machine::flush::SequentialWriter;
 use crate::median::median;
 
 /// Datagrams sent back to back.
@@ -19,6 +21,7 @@ const QUIET: Duration = Duration::from_secs(3);
 const LATENCY_RATE: usize = 100;
 const LATENCY_TIME: Duration = Duration::from_secs(10);
 const LATENCY_TIME_QUICK: Duration = Duration::from_secs(1);
+const PACED_FLUSHES: usize = 200;
 
 const RATE_TIME: Duration = Duration::from_secs(5);
 const RATE_TIME_QUICK: Duration = Duration::from_secs(1);
@@ -42,12 +45,27 @@ pub fn latency(daemon: Daemon, quick: bool, report: &mut Report) -> Result<()> {
         .filter_map(|(sent, received)| Some((received? - *sent).as_secs_f64() * 1e3));
     if let Some(median) = median(latencies_ms) {
         report.add(Row::Latency, daemon.kind, median);
+        if daemon.kind == DaemonKind::Tidings {
+            report.add(Row::LatencyBesideFlush, daemon.kind, median);
+        }
     }
     let memory = daemon.resident_bytes()? as f64 / 1e6;
     report.add(Row::Memory, daemon.kind, memory);
     if daemon.kind == DaemonKind::Glustereventsd {
         report.add(Row::RelayMemory, daemon.kind, memory);
     }
+    Ok(())
+}
+
+/// Measures flushes at the rate of [`latency`]. A disk that was idle needs longer than one that flushes all the time.
+pub fn paced_flushes(folder: &Path, report: &mut Report) -> Result<()> {
+    let mut disk = SequentialWriter::new(folder)?;
+    let mut times_ms = Vec::new();
+    for _ in 0..PACED_FLUSHES {
+        thread::sleep(Duration::from_secs(1) / LATENCY_RATE as u32);
+        times_ms.push(disk.write()?.as_secs_f64() * 1e3);
+    }
+    report.add_pair(Row::LatencyBesideFlush, median(times_ms.into_iter()), None);
     Ok(())
 }
 

@@ -16,6 +16,7 @@ mod isolation;
 mod recorded;
 mod report;
 
+use std::net::UdpSocket;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -34,6 +35,10 @@ pub struct Options {
     /// Run only these workloads
     #[arg(long, value_delimiter = ',', value_enum)]
     only: Vec<Workload>,
+
+    /// Measure tidings alone, on a free port: needs neither root nor glustereventsd
+    #[arg(long)]
+    alone: bool,
 
     /// Print the table as Markdown
     #[arg(long)]
@@ -69,16 +74,24 @@ enum Workload {
 
 /// Runs the selected workloads, and prints a table.
 pub fn run(options: &Options) -> Result<ExitCode> {
+    let (kinds, address) = match options.alone {
+        true => (
+            &[DaemonKind::Tidings][..],
+            UdpSocket::bind("127.0.0.1:0")?.local_addr()?,
+        ),
+        false => (&DaemonKind::ALL[..], daemon::GLUSTER_ADDRESS),
+    };
     let programs = Programs {
+        address,
         tidings: options.run.tidings()?,
         glustereventsd: std::path::absolute(&options.glustereventsd)?,
     };
     ensure!(
-        programs.glustereventsd.exists(),
+        options.alone || programs.glustereventsd.exists(),
         "{} is missing: install Gluster (apt-get install glusterfs-server), or name its daemon with --glustereventsd",
         programs.glustereventsd.display()
     );
-    if !isolation::is_isolated() {
+    if !options.alone && !isolation::is_isolated() {
         return isolation::rerun_isolated();
     }
     stop_servers_on_signals()?;
@@ -88,11 +101,12 @@ pub fn run(options: &Options) -> Result<ExitCode> {
     let mut report = Report::default();
     for round in 1..=rounds {
         eprintln!("round {round} of {rounds}");
-        for kind in DaemonKind::ALL {
+        for &kind in kinds {
             let start = || Daemon::start(&programs, kind, data.path());
             if is_chosen(Workload::Latency) {
                 datagrams::latency(start()?, quick, &mut report)?;
                 if kind == DaemonKind::Tidings {
+                    datagrams::paced_flushes(data.path(), &mut report)?;
                     let relay = Daemon::start_relay(&programs, data.path())?;
                     datagrams::relay_memory(relay, quick, &mut report)?;
                 }
@@ -107,7 +121,8 @@ pub fn run(options: &Options) -> Result<ExitCode> {
         if is_chosen(Workload::Emit) {
             emit::measure(&programs, data.path(), quick, &mut report)?;
         }
-        if is_chosen(Workload::Call) {
+        // libglusterfs sends to Gluster's own port.
+        if is_chosen(Workload::Call) && !options.alone {
             calls::measure(&programs, data.path(), &mut report)?;
         }
     }

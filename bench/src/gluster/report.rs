@@ -17,6 +17,8 @@ pub enum Row {
     Burst,
     /// From the datagram to the webhook.
     Latency,
+    /// The same, beside a flush of the disk at the same rate: the agent posts no event before that.
+    LatencyBesideFlush,
     /// Resident memory at a low rate.
     Memory,
     /// The same of an agent without a timeline.
@@ -50,7 +52,7 @@ impl Row {
                 "highest rate of datagrams to one webhook without loss",
                 "/s",
                 glustereventsd,
-                Target::Ratio(Bound::AtLeast(20.0)),
+                Target::Ratio(Bound::AtLeast(30.0)),
             ),
             Row::Burst => (
                 "posted of 20,000 datagrams sent back to back",
@@ -63,6 +65,12 @@ impl Row {
                 "ms",
                 glustereventsd,
                 ratio_max(0.2),
+            ),
+            Row::LatencyBesideFlush => (
+                "the same, beside the disk alone",
+                "ms",
+                "one fdatasync at 100/s",
+                ratio_max(1.5),
             ),
             Row::Memory => (
                 "resident memory after that",

@@ -28,6 +28,7 @@ pub fn run(
         |at| Some(at as u64),
         |generator, at| generator.expected_events(at as u64, KEYS),
     )?;
+    generator.record_latencies();
     let meter = generator.start_meter()?;
     while meter.elapsed() < scale.fanout {
         let lead = generator.next_sequence() - generator.delivered();
@@ -39,7 +40,9 @@ pub fn run(
     let reading = meter.read(running)?;
     record(
         format!("{KEYS} subscribers, one key each"),
-        reading.measurement(sent),
+        reading
+            .measurement(sent)
+            .with_latencies(&mut generator.take_latencies()),
     );
     Ok(())
 }

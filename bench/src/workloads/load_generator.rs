@@ -102,6 +102,11 @@ impl<'a> LoadGenerator<'a> {
         self.address = address;
     }
 
+    /// Publishes payloads with random content from now on.
+    pub fn randomize_payloads(&mut self) {
+        self.payload.randomize();
+    }
+
     /// Opens `count` connections that publish.
     pub fn add_publishers(&mut self, count: usize, layout: Layout) -> Result<()> {
         for _ in 0..count {

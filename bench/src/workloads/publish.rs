@@ -3,52 +3,65 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 
 use super::load_generator::{DRAIN_LIMIT, LoadGenerator};
+use crate::agent::AgentStatus;
 use crate::measurement::Measurement;
 use crate::payload::now_ns;
 use crate::scale::Scale;
+use crate::system::System;
 use crate::systems::{Layout, RunningSystem};
 
 /// The number of connections, and of events in flight on each.
 const CASES: [(usize, u64); 3] = [(16, 64), (16, 1), (1, 1)];
 
-/// Publishes to the leader, and in a cluster once more with the connections spread over all servers.
+/// Publishes to the leader. Repeats the first case with random payloads, which is the worst case for a system that
+/// compresses them, and in a cluster with the connections spread over all servers.
 pub fn run(
     running: &RunningSystem,
     scale: &Scale,
     record: &mut dyn FnMut(String, Measurement),
 ) -> Result<()> {
+    let mut run_case = |generator, servers: &[SocketAddr], (connections, in_flight), variant| {
+        let measurement = measure(generator, servers, scale, connections, in_flight)?;
+        record(format!("{connections} × {in_flight}{variant}"), measurement);
+        anyhow::Ok(())
+    };
     let leader = [running.address()];
-    for (connections, in_flight) in CASES {
-        let measurement = measure(running, &leader, scale, connections, in_flight)?;
-        record(format!("{connections} × {in_flight}"), measurement);
+    for case in CASES {
+        run_case(LoadGenerator::new(running)?, &leader, case, "")?;
     }
+    let mut generator = LoadGenerator::new(running)?;
+    generator.randomize_payloads();
+    run_case(generator, &leader, CASES[0], ", random payloads")?;
     let all = running.addresses();
     if all.len() > 1 {
-        let (connections, in_flight) = CASES[0];
-        let measurement = measure(running, &all, scale, connections, in_flight)?;
-        let case = format!("{connections} × {in_flight}, by all servers");
-        record(case, measurement);
+        run_case(
+            LoadGenerator::new(running)?,
+            &all,
+            CASES[0],
+            ", by all servers",
+        )?;
     }
     Ok(())
 }
 
 fn measure(
-    running: &RunningSystem,
+    mut generator: LoadGenerator<'_>,
     servers: &[SocketAddr],
     scale: &Scale,
     connections: usize,
     in_flight: u64,
 ) -> Result<Measurement> {
-    let mut generator = LoadGenerator::new(running)?;
+    let running = generator.running();
     for server in servers.iter().cycle().take(connections) {
         generator.connect_to(*server);
         generator.add_publishers(1, Layout::OneStream)?;
     }
     // A server that has just started may need time for its first event.
     generator.publish_marker()?;
+    let term_before = term(running)?;
     let one_by_one = connections == 1 && in_flight == 1;
 
     let load = Load {
@@ -75,12 +88,20 @@ fn measure(
     generator.run_until("the last acknowledgements", DRAIN_LIMIT, |generator| {
         (0..connections).all(|publisher| generator.unacknowledged(publisher) == 0)
     })?;
+    ensure!(term(running)? == term_before, "the load caused an election");
     let measurement = reading.measurement(acknowledged);
     Ok(if one_by_one {
         measurement.with_latencies(&mut times)
     } else {
         measurement
     })
+}
+
+/// The Raft term of tidings; `None` for other systems.
+fn term(running: &RunningSystem) -> Result<Option<u64>> {
+    let status =
+        (running.system() == System::Tidings).then(|| AgentStatus::fetch(running.address()));
+    Ok(status.transpose()?.map(|status| status.term))
 }
 
 /// Publishers with a constant number of events in flight.
