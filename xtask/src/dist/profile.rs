@@ -15,9 +15,13 @@ use crate::commands::{output, run};
 use crate::workspace::Workspace;
 
 /// The benchmarks that the first program runs: arguments of `tidings-bench`.
-const WORKLOADS: [&str; 2] = [
+/// The compiler optimizes code that none of them runs for size instead of speed.
+const WORKLOADS: [&str; 5] = [
     "--only publish,fanout,latency,replay,filtered --peers tidings --rounds 1 --seconds 5",
+    "cluster --only publish --peers tidings --rounds 1 --seconds 3",
     "delivery --only rate,batches --quick",
+    "gluster --alone --only burst,emit --rounds 3",
+    "growth --kinds entries --quick",
 ];
 
 /// Records a profile of the program, and returns its file. The name of the file depends on its content.
@@ -69,6 +73,10 @@ pub fn usage(file: &Path) -> Result<String> {
 
 /// The program that merges counts, of the version that fits the compiler.
 fn llvm_profdata() -> Result<PathBuf> {
+    // For compilers that rustup has not installed.
+    if let Some(program) = std::env::var_os("LLVM_PROFDATA") {
+        return Ok(program.into());
+    }
     let libraries = output(Command::new("rustc").args(["--print", "target-libdir"]))
         .context("cannot run rustc")?;
     let program = Path::new(&libraries)
@@ -76,7 +84,8 @@ fn llvm_profdata() -> Result<PathBuf> {
         .join("llvm-profdata");
     if !program.exists() {
         run(Command::new("rustup").args(["component", "add", "llvm-tools"])).context(
-            "a profile needs the component llvm-tools of Rust; `--no-profile` builds without one",
+            "a profile needs the component llvm-tools of Rust, or LLVM_PROFDATA with the path of llvm-profdata; \
+             `--no-profile` builds without one",
         )?;
     }
     ensure!(
