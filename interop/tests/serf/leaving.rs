@@ -7,6 +7,13 @@ use rustix::process::Signal;
 use crate::node::{Node, await_pool};
 use crate::waiting::await_that;
 
+/// Serf installs its handlers just after it has printed the log of its start, and nothing shows that moment. A command
+/// that the agent answers takes much longer.
+fn await_signal_handlers(node: &Node) {
+    node.await_log("joined: 1 nodes");
+    node.serf_succeeds(&["members"]);
+}
+
 #[test]
 fn interrupted_agent_leaves_the_pool() {
     let real = Node::real("real")
@@ -24,6 +31,7 @@ fn interrupted_agent_leaves_the_pool() {
         for node in [&real, &witness] {
             node.await_status(&name, "alive");
         }
+        await_signal_handlers(&leaver);
         leaver.signal(Signal::INT);
         assert_eq!(leaver.await_exit(), 0);
         for node in [&real, &witness] {
@@ -46,8 +54,7 @@ fn terminated_agent_exits_without_leaving() {
     let real = Node::real("real").start();
     for node in [Node::real("a"), Node::ours("b")] {
         let mut node = node.joining(&real).start();
-        // An agent prints its log as soon as it handles signals.
-        node.await_log("joined: 1 nodes");
+        await_signal_handlers(&node);
         node.signal(Signal::TERM);
         assert_eq!(node.await_exit(), 1);
         real.await_status(node.name(), "failed");
