@@ -191,13 +191,13 @@ mod tests {
     #[test]
     fn row_shows_whether_its_target_is_met() {
         let mut report = Report::default();
-        for (other, tidings) in [(900.0, 20_000.0), (1_000.0, 9.0), (1.0, 30_000.0)] {
+        for (other, tidings) in [(900.0, 29_000.0), (1_000.0, 9.0), (1.0, 30_000.0)] {
             report.add(Row::Rate, DaemonKind::Glustereventsd, other);
             report.add(Row::Rate, DaemonKind::Tidings, tidings);
         }
         report.add(Row::EmitRate, DaemonKind::Tidings, 50_000.0);
         let rate = cells(Row::Rate, &report.figures[&Row::Rate]);
-        assert_eq!(rate[3..], ["22.22", "≥ 20 ×", "met"]);
+        assert_eq!(rate[3..], ["32.22", "≥ 30 ×", "met"]);
         let emit_rate = cells(Row::EmitRate, &report.figures[&Row::EmitRate]);
         assert_eq!(emit_rate[5], "MISSED");
     }

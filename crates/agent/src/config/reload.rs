@@ -104,6 +104,7 @@ mod tests {
                 "debug",
                 "json",
                 "wan",
+                "lz4",
                 "role=web",
                 "10.0.0.0/8",
                 "/srv",
