@@ -84,7 +84,7 @@ pub(crate) async fn serve_until_space(
         let reason = error.to_string();
         Err(OpenError::Engine { reason })
     });
-    let timeline = opened.map_err(failed)?;
+    let (timeline, _lock) = opened.map_err(failed)?;
     let broker = timeline.broker();
 
     let listening = Listening {

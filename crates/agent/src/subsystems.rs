@@ -112,60 +112,69 @@ impl BoundSubsystems {
         let known_servers = Arc::new(known_servers);
         let pool = pool_plan.as_ref();
         let role = Role::start(config, data_dir, role_ports, &known_servers, pool).await?;
-        let join_report = Arc::new(JoinReport::default());
-        let mut join_check = None;
-        let pool = match pool_plan {
-            None => {
-                let addresses = config.peers.join.clone();
-                let check = check_servers(role.clone(), addresses, Arc::clone(&join_report));
-                join_check = Some(AbortOnDropHandle::new(tokio::spawn(check)));
-                None
+        let replica = role.replica().cloned();
+        let others = async move {
+            let join_report = Arc::new(JoinReport::default());
+            let mut join_check = None;
+            let pool = match pool_plan {
+                None => {
+                    let addresses = config.peers.join.clone();
+                    let check = check_servers(role.clone(), addresses, Arc::clone(&join_report));
+                    join_check = Some(AbortOnDropHandle::new(tokio::spawn(check)));
+                    None
+                }
+                Some(plan) => {
+                    let plan = match logging {
+                        Some(logging) => plan.with_log(logging.buffer()),
+                        None => plan,
+                    };
+                    let report = Arc::clone(&join_report);
+                    Some(PoolMember::start(plan, config, &role, known_servers, report).await?)
+                }
+            };
+            if let Some(pool) = &pool {
+                let (gossip, serf_rpc) = pool.addresses();
+                (listening.gossip, listening.serf_rpc) = (Some(gossip), serf_rpc);
             }
-            Some(plan) => {
-                let plan = match logging {
-                    Some(logging) => plan.with_log(logging.buffer()),
-                    None => plan,
-                };
-                let report = Arc::clone(&join_report);
-                Some(PoolMember::start(plan, config, &role, known_servers, report).await?)
+            let sockets = EventsSockets::bind(config, data_dir, listening.http)?;
+            listening.sockets = sockets.paths();
+            let gluster_server = Arc::new(GlusterServerId::new(config.gluster.info_file.clone()));
+            let gluster = GlusterReceiver::bind(config, &gluster_server)?;
+            if let Some(gluster) = &gluster {
+                listening.gluster = gluster.addresses();
             }
+            let nomad = NomadFollowers::new(config)?;
+            let task_logs = TaskLogs::start(config)?;
+            let http_listener = port.listen().map_err(unbound)?;
+            let listening_file = ListeningFile::write(data_dir, &listening).map_err(|source| {
+                StartError::ListeningFile {
+                    path: data_dir.join(LISTENING_FILE),
+                    source,
+                }
+            })?;
+            Ok(BoundSubsystems {
+                role,
+                listening,
+                unavailable,
+                http_listener,
+                http_tls,
+                pool,
+                sockets,
+                gluster_server,
+                gluster,
+                nomad,
+                task_logs,
+                join_report,
+                join_check,
+                listening_file,
+            })
         };
-        if let Some(pool) = &pool {
-            let (gossip, serf_rpc) = pool.addresses();
-            (listening.gossip, listening.serf_rpc) = (Some(gossip), serf_rpc);
+        let started = others.await;
+        if let (Err(_), Some(replica)) = (&started, replica) {
+            // Dropping it would unlock the data directory only later. On a full disk, the caller opens it at once.
+            stop_timeline(replica.shutdown()).await;
         }
-        let sockets = EventsSockets::bind(config, data_dir, listening.http)?;
-        listening.sockets = sockets.paths();
-        let gluster_server = Arc::new(GlusterServerId::new(config.gluster.info_file.clone()));
-        let gluster = GlusterReceiver::bind(config, &gluster_server)?;
-        if let Some(gluster) = &gluster {
-            listening.gluster = gluster.addresses();
-        }
-        let nomad = NomadFollowers::new(config)?;
-        let task_logs = TaskLogs::start(config)?;
-        let http_listener = port.listen().map_err(unbound)?;
-        let listening_file = ListeningFile::write(data_dir, &listening).map_err(|source| {
-            StartError::ListeningFile {
-                path: data_dir.join(LISTENING_FILE),
-                source,
-            }
-        })?;
-        Ok(BoundSubsystems {
-            role,
-            listening,
-            unavailable,
-            http_listener,
-            http_tls,
-            pool,
-            sockets,
-            gluster_server,
-            gluster,
-            nomad,
-            task_logs,
-            join_report,
-            join_check,
-            listening_file,
-        })
+        started
     }
 
     /// Starts to serve clients.
@@ -277,10 +286,15 @@ impl RunningSubsystems {
         }
         // The next agent can open the data directory once the role has stopped, and then writes this file.
         drop(self.listening_file);
-        let stopped = tokio::time::timeout(TIMELINE_STOP_TIMEOUT, self.role.shutdown());
-        if stopped.await.is_err() {
-            // No acknowledged event is lost: the log is on disk.
-            warn!("the timeline did not stop in time");
-        }
+        stop_timeline(self.role.shutdown()).await;
+    }
+}
+
+/// Waits for `shutdown`, at most for [`TIMELINE_STOP_TIMEOUT`].
+async fn stop_timeline(shutdown: impl Future<Output = ()>) {
+    let stopped = tokio::time::timeout(TIMELINE_STOP_TIMEOUT, shutdown);
+    if stopped.await.is_err() {
+        // No acknowledged event is lost: the log is on disk.
+        warn!("the timeline did not stop in time");
     }
 }

@@ -1,12 +1,14 @@
 //! Tests of a complete agent: start, stop and reload.
 
 use std::future::Future;
-use std::net::{SocketAddr, TcpListener};
+use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tempfile::TempDir;
 use tidings_agent::{Agent, Config, DataDir, LISTENING_FILE, RunError, StartError, TokenError};
+use tidings_event::Timestamp;
+use tidings_raft::{ReadOnlyTimeline, ReplicaConfig};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
@@ -377,4 +379,26 @@ async fn agent_does_not_start_if_the_api_is_exposed() {
         })
     ));
     assert!(!data_dir.exists());
+}
+
+/// If the disk fills up during a start, the agent opens the directory again at once, to serve it read-only.
+#[tokio::test]
+async fn start_that_fails_after_opening_the_timeline_unlocks_the_data_directory() {
+    let folder = TempDir::new().expect("makes a directory");
+    let taken = UdpSocket::bind("127.0.0.1:0").expect("binds");
+    let mut config = config(folder.path());
+    config.gluster.udp = vec![taken.local_addr().expect("is bound").to_string()];
+
+    let failed = Agent::start(config).await.err();
+    assert!(
+        matches!(failed, Some(StartError::Gluster { .. })),
+        "{failed:?}"
+    );
+    let replica = ReplicaConfig::new(folder.path().to_owned(), 0, Timestamp::default);
+    assert_eq!(
+        ReadOnlyTimeline::open(replica)
+            .err()
+            .map(|error| format!("{error:?}")),
+        None
+    );
 }

@@ -16,7 +16,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
 use tidings_client::{Client, DigestRequest, HistoryHead, HistoryLink, HistoryLinks};
 use tidings_event::{Index, Timestamp};
-use tidings_raft::{HistoryChain, LinesHasher, ReadOnlyTimeline, ReplicaConfig};
+use tidings_raft::{DirectoryLock, HistoryChain, LinesHasher, ReadOnlyTimeline, ReplicaConfig};
 
 use crate::failure::UsageError;
 use crate::output::{self, Format, format_number};
@@ -33,7 +33,10 @@ const CHANGED_MAX: usize = 16;
 enum Source {
     Server(Client),
     /// A data directory whose agent is stopped.
-    Directory(Box<ReadOnlyTimeline>),
+    Directory {
+        timeline: Box<ReadOnlyTimeline>,
+        _lock: DirectoryLock,
+    },
 }
 
 /// What a head says about a history.
@@ -102,15 +105,18 @@ impl Source {
     fn open(data_dir: &Path) -> anyhow::Result<Source> {
         // Nothing is written, so neither the ID nor the clock matters.
         let config = ReplicaConfig::new(data_dir.to_owned(), 0, Timestamp::default);
-        let timeline = ReadOnlyTimeline::open(config)
+        let (timeline, lock) = ReadOnlyTimeline::open(config)
             .with_context(|| format!("cannot read the history in {}", data_dir.display()))?;
-        Ok(Source::Directory(Box::new(timeline)))
+        Ok(Source::Directory {
+            timeline: Box::new(timeline),
+            _lock: lock,
+        })
     }
 
     async fn head(&self, seal: bool) -> anyhow::Result<HistoryHead> {
         let timeline = match self {
             Source::Server(client) => return Ok(client.history_head(seal).await?),
-            Source::Directory(timeline) => timeline.state(),
+            Source::Directory { timeline, .. } => timeline.state(),
         };
         let chain = HistoryChain::of(&timeline).context(NOT_SEALED)?;
         let head = chain.head();
@@ -136,7 +142,7 @@ impl Source {
                 }
                 Ok(chain)
             }
-            Source::Directory(timeline) => {
+            Source::Directory { timeline, .. } => {
                 let state = timeline.state();
                 let chain = HistoryChain::of(&state).context(NOT_SEALED)?;
                 let link = |link: tidings_raft::ChainLink| HistoryLink {
@@ -169,7 +175,7 @@ impl Source {
                 let digest = found.digests.into_iter().next();
                 Ok(digest.ok_or_else(|| "the server does not have these frames".to_owned()))
             }
-            Source::Directory(timeline) => {
+            Source::Directory { timeline, .. } => {
                 let history = timeline.broker().history();
                 let mut hasher = LinesHasher::new(first, last);
                 loop {

@@ -72,7 +72,7 @@ pub use members::{ChangeError, ReadError};
 pub use peers::{
     DiscoverError, PeerStream, PeersTls, ServerInfo, TcpTransport, TlsError, Transport, discover,
 };
-pub use read_only::ReadOnlyTimeline;
+pub use read_only::{DirectoryLock, ReadOnlyTimeline};
 pub use rebuild::{SetAside, set_aside};
 pub use replica::{Replica, Submitted};
 pub use space::FreeSpaceProbe;

@@ -25,17 +25,25 @@ pub struct ReadOnlyTimeline {
     applied: watch::Sender<Index>,
     config: ReplicaConfig,
     has_peers: bool,
-    /// Keeps the directory locked.
+}
+
+/// Keeps the data directory of a [`ReadOnlyTimeline`] locked until it is dropped.
+///
+/// It is not part of the timeline, because tasks share that and end at unknown times. The owner of the lock can
+/// release it and open a replica at once.
+#[derive(Debug)]
+#[must_use = "dropping it unlocks the data directory"]
+pub struct DirectoryLock {
     _dir: ReadOnlyDir,
 }
 
 impl ReadOnlyTimeline {
-    /// Reads the snapshot and the log. Blocks on the disk.
+    /// Locks the directory, and reads the snapshot and the log. Blocks on the disk.
     ///
     /// # Errors
     ///
     /// As [`Replica::open`](crate::Replica::open).
-    pub fn open(config: ReplicaConfig) -> Result<ReadOnlyTimeline, OpenError> {
+    pub fn open(config: ReplicaConfig) -> Result<(ReadOnlyTimeline, DirectoryLock), OpenError> {
         let store = |source: StoreError| OpenError::Store {
             path: config.data_dir.clone(),
             source,
@@ -86,14 +94,14 @@ impl ReadOnlyTimeline {
         })?;
         let view = timeline.view();
         let history = StoredHistory { files, newer };
-        Ok(ReadOnlyTimeline {
+        let timeline = ReadOnlyTimeline {
             broker: Broker::new(Arc::new(history), view.index, config.broker.clone()),
             applied: watch::Sender::new(view.index),
             view,
             has_peers: has_peers(&members),
             config,
-            _dir: dir,
-        })
+        };
+        Ok((timeline, DirectoryLock { _dir: dir }))
     }
 
     /// The state as of the last stored change.

@@ -41,9 +41,9 @@ async fn g2_compressed_log_is_applied_after_a_crash() {
     assert_eq!(format(&server), "tidings data 2\n");
     assert!(log_bytes(&server) < bytes / 2);
 
-    let read_only = ReadOnlyTimeline::open(server.config.clone()).unwrap();
+    let (read_only, lock) = ReadOnlyTimeline::open(server.config.clone()).unwrap();
     assert_eq!(read_only.state().index.get(), EVENTS as u64);
-    drop(read_only);
+    drop(lock);
 
     let replica = server.open().await;
     // Otherwise the next snapshot would come too late to limit the time of a start.

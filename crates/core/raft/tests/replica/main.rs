@@ -8,6 +8,7 @@ mod crash;
 mod limits;
 mod maintenance;
 mod order;
+mod read_only;
 mod restart;
 mod server;
 mod snapshot_file;
