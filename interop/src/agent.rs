@@ -414,10 +414,18 @@ impl Agent {
 
 impl Drop for Agent {
     fn drop(&mut self) {
+        // A test that returns an error does not panic, and its error rarely says why the agent has failed.
+        let code = self
+            .child
+            .try_wait()
+            .ok()
+            .flatten()
+            .and_then(|it| it.code());
+        let has_failed = code.is_some_and(|code| code != 0);
         // These fail if the agent has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
-        if std::thread::panicking() {
+        if has_failed || std::thread::panicking() {
             eprintln!("--- end of the agent's log ---\n{}", self.log_tail());
         }
     }

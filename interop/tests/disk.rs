@@ -145,7 +145,11 @@ fn g2_agent_starts_on_a_full_disk_and_accepts_events_once_there_is_space() -> Re
     let deadline = Instant::now() + Duration::from_secs(30);
     // The agent closes its port for a moment.
     while !publish(&agent, 1_000).is_ok_and(|answer| answer.status == 200) {
-        ensure!(Instant::now() < deadline, "the agent accepts no events");
+        ensure!(
+            Instant::now() < deadline,
+            "the agent accepts no events\n{}",
+            agent.log_tail()
+        );
         thread::sleep(Duration::from_millis(100));
     }
     acknowledged.push(1_000);
