@@ -16,7 +16,7 @@ use crate::item_stream::{ItemReader, ItemWriter};
 use crate::publisher_sequences::PublisherSequences;
 use crate::records::Records;
 use crate::reports::Reports;
-use crate::state::{Entry, StateView};
+use crate::state::{Entry, EntryName, StateView};
 use crate::{Settings, StateMachine, TimelineId};
 
 // Versions of the format. Stored: never change or reuse one.
@@ -161,7 +161,15 @@ impl StateMachine {
         machine.index = index;
         machine.oldest = oldest;
         machine.segment_bytes = segment_bytes;
-        items.for_each(|entry: Entry| machine.insert_entry(entry))?;
+        items.for_each(|mut entry: Entry| {
+            let EntryName {
+                topic,
+                namespace,
+                key,
+            } = entry.name;
+            entry.name = machine.names.entry_name(&topic, &namespace, key);
+            machine.insert_entry(entry);
+        })?;
         items
             .for_each(|(topic, index): (Arc<str>, Index)| machine.set_topic_index(topic, index))?;
         machine.dedupe = DedupeWindow::read(&mut items)?;

@@ -1,3 +1,4 @@
+use std::cmp::Ordering;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ use crate::reports::{Report, ReportedEvents};
 use crate::{Settings, TimelineId};
 
 /// Identifies an entry of the state.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EntryName {
     /// Kind of object, such as `Job`.
     pub topic: Arc<str>,
@@ -66,6 +67,50 @@ pub struct StateGrowth {
 impl EntryName {
     fn len(&self) -> usize {
         self.topic.len() + self.namespace.len() + self.key.len()
+    }
+}
+
+/// By topic, namespace and key. Each step of a search compares them, and most entries share the first two with their
+/// neighbours.
+impl Ord for EntryName {
+    fn cmp(&self, other: &EntryName) -> Ordering {
+        let compare = |one: &Arc<str>, other: &Arc<str>| match Arc::ptr_eq(one, other) {
+            true => Ordering::Equal,
+            false => one.cmp(other),
+        };
+        compare(&self.topic, &other.topic)
+            .then_with(|| compare(&self.namespace, &other.namespace))
+            .then_with(|| self.key.cmp(&other.key))
+    }
+}
+
+impl PartialOrd for EntryName {
+    fn partial_cmp(&self, other: &EntryName) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+/// The topic and namespace of the previous entry. The next one uses the same allocations if its texts are equal. A
+/// snapshot has its entries in order, so after a start all entries of a topic and namespace share them.
+#[derive(Debug, Default)]
+pub(crate) struct SharedNames {
+    topic: Arc<str>,
+    namespace: Arc<str>,
+}
+
+impl SharedNames {
+    pub(crate) fn entry_name(&mut self, topic: &str, namespace: &str, key: Arc<str>) -> EntryName {
+        let share = |previous: &mut Arc<str>, text: &str| {
+            if **previous != *text {
+                *previous = text.into();
+            }
+            Arc::clone(previous)
+        };
+        EntryName {
+            topic: share(&mut self.topic, topic),
+            namespace: share(&mut self.namespace, namespace),
+            key,
+        }
     }
 }
 

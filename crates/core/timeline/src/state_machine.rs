@@ -12,7 +12,7 @@ use crate::outcome::{Outcome, Rejection};
 use crate::publisher_sequences::{PublisherSequences, SequenceNumber};
 use crate::records::Records;
 use crate::reports::Reports;
-use crate::state::{Entries, Entry, EntryName, StateView, TopicIndexes, topic_bytes};
+use crate::state::{Entries, Entry, EntryName, SharedNames, StateView, TopicIndexes, topic_bytes};
 use crate::{Settings, TimelineId};
 
 /// Applies batches, and produces frames and state. The same batches always give the same bytes.
@@ -24,6 +24,7 @@ pub struct StateMachine {
     settings: Arc<Settings>,
     entries: Entries,
     topics: TopicIndexes,
+    pub(crate) names: SharedNames,
     /// Memory of the entries and topics.
     entries_bytes: u64,
     pub(crate) dedupe: DedupeWindow,
@@ -69,6 +70,7 @@ impl StateMachine {
             settings: Arc::new(settings),
             entries: Entries::new_sync(),
             topics: TopicIndexes::new_sync(),
+            names: SharedNames::default(),
             entries_bytes: 0,
             dedupe: DedupeWindow::default(),
             publishers: PublisherSequences::default(),
@@ -284,7 +286,7 @@ impl StateMachine {
         time: Timestamp,
         frames: &mut FrameBatchBuilder,
     ) -> Outcome {
-        let name = entry_name(&change);
+        let name = self.entry_name(&change);
         let before = self.entries.get(&name);
         if let Err(rejection) = check_cas(change.cas, before) {
             return rejection;
@@ -310,7 +312,7 @@ impl StateMachine {
         change: EncodedEntryChange<'_>,
         frames: &mut FrameBatchBuilder,
     ) -> Outcome {
-        let name = entry_name(&change);
+        let name = self.entry_name(&change);
         let before = self.entries.get(&name);
         if let Err(rejection) = check_cas(change.cas, before) {
             return rejection;
@@ -324,6 +326,11 @@ impl StateMachine {
         self.entries.remove_mut(&name);
         self.set_topic_index(name.topic, self.index);
         Outcome::Deleted { index: self.index }
+    }
+
+    fn entry_name(&mut self, change: &EncodedEntryChange<'_>) -> EntryName {
+        self.names
+            .entry_name(change.topic, change.namespace, change.key.into())
     }
 
     /// If this replaces an entry, the caller has subtracted its size.
@@ -372,14 +379,6 @@ impl StateMachine {
 
 /// The body of a command is invalid.
 struct Unreadable;
-
-fn entry_name(change: &EncodedEntryChange<'_>) -> EntryName {
-    EntryName {
-        topic: change.topic.into(),
-        namespace: change.namespace.into(),
-        key: change.key.into(),
-    }
-}
 
 fn check_cas(cas: Option<u64>, entry: Option<&Arc<Entry>>) -> Result<(), Outcome> {
     let current = entry.map_or(0, |entry| entry.modify_index.get());

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used)] // clippy does not regard helper functions as tests
 
+use std::sync::Arc;
+
 use proptest::prelude::*;
 use tidings_event::{FrameView, Index, Limits, NamespaceSet, NewEvent, Timestamp};
 use tidings_timeline::{
@@ -645,5 +647,35 @@ proptest! {
                 let _ = machine.apply(&batch);
             }
         }
+    }
+}
+
+#[test]
+fn entries_share_topic_and_namespace_and_stay_in_order() {
+    let mut machine = StateMachine::new(Settings::default());
+    for (topic, namespace, key) in [
+        ("Node", "b", "2"),
+        ("Job", "b", "1"),
+        ("Node", "a", "3"),
+        ("Node", "b", "1"),
+        ("Node", "b", "2"),
+    ] {
+        let json = format!(
+            r#"{{"Topic":"{topic}","Type":"Changed","Namespace":"{namespace}","Key":"{key}"}}"#
+        );
+        change(&mut machine, false, &json, None);
+    }
+    let restored = StateMachine::restore(&machine.snapshot()).unwrap();
+    for view in [machine.view(), restored.view()] {
+        let names: Vec<_> = view.entries().map(|entry| &entry.name).collect();
+        let texts = names
+            .iter()
+            .map(|it| format!("{}/{}/{}", it.topic, it.namespace, it.key));
+        assert_eq!(
+            Vec::from_iter(texts),
+            ["Job/b/1", "Node/a/3", "Node/b/1", "Node/b/2"]
+        );
+        assert!(Arc::ptr_eq(&names[2].topic, &names[3].topic));
+        assert!(Arc::ptr_eq(&names[2].namespace, &names[3].namespace));
     }
 }
