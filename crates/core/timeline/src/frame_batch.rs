@@ -9,6 +9,10 @@ const TOPIC_NAMESPACES_MAX: usize = 8;
 /// Size of a small event's line, by which the number of frames is estimated to reserve memory.
 const LINE_BYTES_MIN: usize = 320;
 
+/// Memory of a batch in addition to the contents of its lists: the batch itself, and its ten or so allocations, each of
+/// which the allocator rounds up. For a single small event, this is more than its line.
+const BATCH_OVERHEAD_BYTES: usize = size_of::<FrameBatch>() + 10 * 24;
+
 /// The encoded frames of one batch. Disk, memory and all subscribers share these bytes.
 #[derive(Clone, Debug)]
 pub struct FrameBatch {
@@ -27,6 +31,8 @@ pub struct FrameBatch {
     /// The hashes by which subscribers are found.
     pub routes: Routes,
     names: TopicNamespaces,
+    /// Reserved memory after the lines.
+    unused_bytes: usize,
     /// The result of [`FrameBatch::into_readable`]; `None` if that is this batch.
     readable: OnceLock<Option<Arc<FrameBatch>>>,
 }
@@ -74,7 +80,8 @@ impl Routes {
     }
 
     fn memory(&self) -> usize {
-        self.events.len() * 8 + self.hashes.len() * 8
+        self.events.capacity() * size_of::<(u32, u32)>()
+            + self.hashes.capacity() * size_of::<RouteHash>()
     }
 }
 
@@ -117,7 +124,8 @@ impl FrameBatchBuilder {
             crcs: Vec::with_capacity(frames),
             digests: Vec::with_capacity(frames),
             routes: Routes::with_capacity(frames),
-            names: TopicNamespaces::Few(Vec::new()),
+            // Usually there is one pair. An empty list would grow to four.
+            names: TopicNamespaces::Few(Vec::with_capacity(1)),
         }
     }
 
@@ -170,9 +178,16 @@ impl FrameBatchBuilder {
         Index(self.first.get() + self.ends.len() as u64 - 1)
     }
 
-    pub(crate) fn finish(self, time: Timestamp) -> FrameBatch {
+    pub(crate) fn finish(mut self, time: Timestamp) -> FrameBatch {
+        // Memory was reserved for all commands, but duplicates and records become no frames.
+        if self.bytes.len() < self.bytes.capacity() / 2 {
+            self.bytes.shrink_to_fit();
+            self.routes.events.shrink_to_fit();
+            self.routes.hashes.shrink_to_fit();
+        }
         FrameBatch {
             first: self.first,
+            unused_bytes: self.bytes.capacity() - self.bytes.len(),
             bytes: self.bytes.into(),
             ends: self.ends.into(),
             crcs: self.crcs.into(),
@@ -186,6 +201,14 @@ impl FrameBatchBuilder {
 }
 
 impl TopicNamespaces {
+    fn memory(&self) -> usize {
+        let TopicNamespaces::Few(few) = self else {
+            return 0;
+        };
+        let texts = few.iter().map(|it| it.topic.len() + it.namespace.len());
+        few.capacity() * size_of::<TopicNamespace>() + texts.sum::<usize>()
+    }
+
     fn add(&mut self, event: &crate::command::EncodedEvent<'_>) {
         let TopicNamespaces::Few(few) = self else {
             return;
@@ -264,7 +287,9 @@ impl FrameBatch {
 
     /// Approximate memory use in bytes.
     pub fn memory(&self) -> usize {
-        self.bytes.len() + self.len() * 16 + self.routes.memory() + 128
+        let lines = self.bytes.len() + self.unused_bytes;
+        let frames = self.len() * (2 * size_of::<u32>() + size_of::<Digest>());
+        lines + frames + self.routes.memory() + self.names.memory() + BATCH_OVERHEAD_BYTES
     }
 
     /// Whether all events certainly match the filter, judging by their topics and namespaces.

@@ -679,3 +679,22 @@ fn entries_share_topic_and_namespace_and_stay_in_order() {
         assert!(Arc::ptr_eq(&names[2].namespace, &names[3].namespace));
     }
 }
+
+/// The ring of the broker keeps batches until their memory reaches its limit.
+#[test]
+fn batch_counts_its_overhead_and_keeps_no_memory_for_duplicates() {
+    let mut machine = StateMachine::new(Settings::default());
+    let large = format!(
+        r#"{{"Topic":"T","Type":"A","Id":"a","Payload":{{"x":"{}"}}}}"#,
+        "x".repeat(100_000)
+    );
+    let small = r#"{"Topic":"T","Type":"A"}"#;
+    publish(&mut machine, &[&[&large]]);
+    for transactions in [&[&[small][..]][..], &[&[&large], &[small]]] {
+        let frames = Arc::into_inner(publish(&mut machine, transactions).frames.unwrap()).unwrap();
+        let (counted, itself) = (frames.memory(), size_of_val(&frames));
+        let reserved = frames.bytes.try_into_mut().unwrap().capacity();
+        assert!(reserved < 1_000, "{reserved}");
+        assert!(counted > reserved + itself, "{counted}");
+    }
+}
