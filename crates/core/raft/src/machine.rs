@@ -24,7 +24,7 @@ use tidings_store::{
 };
 use tidings_timeline::{
     Applied, ApplyError, Batch, Broker, BrokerConfig, CapturedState, Outcome, RestoreError,
-    StateMachine, StateView,
+    Settings, StateMachine, StateView,
 };
 use tokio::{
     runtime::Handle,
@@ -46,6 +46,9 @@ use crate::{
 
 /// Space that a snapshot needs in addition to its state: the header, and file system overhead.
 const SNAPSHOT_OVERHEAD_BYTES: u64 = 1024 * 1024;
+
+/// Size from which the state of a stopped server is freed in the background. Freeing takes 2 ms for each mebibyte.
+const LARGE_STATE_BYTES: u64 = 16 << 20;
 
 /// How often the progress of re-applying the log is logged.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
@@ -413,6 +416,19 @@ impl MachineShared {
         *self.last_snapshot.lock() = Some(SavedSnapshot { head, state });
         self.log.reset_bytes_since_snapshot();
         Ok(())
+    }
+}
+
+impl Drop for MachineShared {
+    /// A process that exits need not wait until millions of entries are freed one by one.
+    fn drop(&mut self) {
+        let view = self.view.load_full();
+        if view.bytes >= LARGE_STATE_BYTES {
+            // The other thread must have the last reference.
+            self.view
+                .store(StateMachine::new(Settings::default()).view());
+            tidings_platform::spawn_blocking_on(&self.runtime, move || drop(view));
+        }
     }
 }
 
