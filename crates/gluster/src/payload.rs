@@ -61,14 +61,15 @@ pub enum PayloadError {
     Body(String),
 }
 
+/// The first two fields are for readers. Parsing skips them, because they follow from the others.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Payload<'a> {
-    #[serde(default)]
+    #[serde(skip_deserializing)]
     attributes: Map<String, Value>,
     /// For readers without the catalogue.
-    #[serde(borrow, default, skip_serializing_if = "Option::is_none")]
-    means: Option<Cow<'a, str>>,
+    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    means: Option<&'a str>,
     number: u32,
     sent_at: i64,
     #[serde(borrow)]
@@ -86,7 +87,7 @@ impl GlusterEvent {
     pub fn payload(&self, node_id: &str) -> Box<RawValue> {
         let payload = Payload {
             attributes: self.typed_attributes(),
-            means: self.event_type().map(|known| (&*known.means).into()),
+            means: self.event_type().map(|known| &*known.means),
             number: self.number,
             sent_at: self.sent_at,
             node_id: Cow::Borrowed(node_id),
