@@ -55,13 +55,24 @@ impl<'a> LargeAgent<'a> {
         })
     }
 
-    /// Stops the agent, and waits until a new one accepts events.
-    pub fn restart(&mut self) -> Result<()> {
-        self.server.stop()?;
+    /// Starts a new agent after this one was stopped, and waits until it accepts events.
+    pub fn start_again(&mut self) -> Result<()> {
         let (server, address) = launch(self.program, &self.folder)?;
         self.stopped
             .push(std::mem::replace(&mut self.server, server));
         self.address = address;
+        Ok(())
+    }
+
+    /// Evicts the history from the page cache. Otherwise a small one would be read from memory, and a large one from
+    /// the disk.
+    pub fn evict_history(&self) -> Result<()> {
+        for entry in fs::read_dir(self.folder.join("data/history"))? {
+            let file = fs::File::open(entry?.path())?;
+            // The kernel keeps pages that are not on disk.
+            file.sync_data()?;
+            rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)?;
+        }
         Ok(())
     }
 }

@@ -65,6 +65,7 @@ pub struct Sizes {
 /// The figures of one size.
 #[derive(Clone, Copy, Debug)]
 struct Figures {
+    stop_s: f64,
     start_s: f64,
     publish_p50_ms: f64,
     publish_p99_ms: f64,
@@ -140,8 +141,11 @@ pub fn measure(
             Kind::History => publish_frames(agent.address, filled..size)?,
         }
         filled = size;
+        let stopping = Instant::now();
+        agent.server.stop()?;
+        let stop_s = stopping.elapsed().as_secs_f64();
         let started = Instant::now();
-        agent.restart()?;
+        agent.start_again()?;
         let clients = match kind {
             Kind::Subscribers => Some(Subscribers::connect(agent.address, size as usize, shared)?),
             Kind::Webhooks => {
@@ -151,14 +155,20 @@ pub fn measure(
             Kind::Entries | Kind::History => None,
         };
         let start_s = started.elapsed().as_secs_f64();
-        let figures = figures(&agent, kind, size as usize, start_s)?;
+        let figures = figures(&agent, kind, size as usize, stop_s, start_s)?;
         drop(clients);
         table.add(label, figures);
     }
     Ok(())
 }
 
-fn figures(agent: &LargeAgent<'_>, kind: Kind, size: usize, start_s: f64) -> Result<Figures> {
+fn figures(
+    agent: &LargeAgent<'_>,
+    kind: Kind,
+    size: usize,
+    stop_s: f64,
+    start_s: f64,
+) -> Result<Figures> {
     let address = agent.address;
     if kind == Kind::Subscribers {
         let streams = AgentStatus::fetch(address)?.streams;
@@ -176,8 +186,10 @@ fn figures(agent: &LargeAgent<'_>, kind: Kind, size: usize, start_s: f64) -> Res
     let key = |number| number * STRIDE % size;
     let delays = publish(address, PAUSE, key, |published| published == EVENTS)?;
     let memory_bytes = agent.server.resident_bytes()? as f64;
+    agent.evict_history()?;
     let (snapshot_bytes, snapshot_time) = read_snapshot(address)?;
     Ok(Figures {
+        stop_s,
         start_s,
         publish_p50_ms: percentile_ms(delays.iter(), 50)?,
         publish_p99_ms: percentile_ms(delays.iter(), 99)?,
@@ -234,6 +246,7 @@ impl Table {
     pub fn render(&self, page: &mut Page) {
         let head = [
             "",
+            "stop",
             "start",
             "publishing, p50 and p99",
             "first page",
@@ -244,7 +257,8 @@ impl Table {
             let of = |field: fn(&Figures) -> f64| median(rounds.iter().map(field)).unwrap_or(0.0);
             vec![
                 label.clone(),
-                format!("{:.1} s", of(|it| it.start_s)),
+                format!("{:.2} s", of(|it| it.stop_s)),
+                format!("{:.2} s", of(|it| it.start_s)),
                 format!(
                     "{:.2} and {:.1} ms",
                     of(|it| it.publish_p50_ms),
@@ -252,7 +266,7 @@ impl Table {
                 ),
                 format!("{:.1} ms", of(|it| it.page_ms)),
                 format!(
-                    "{:.1} s, {}",
+                    "{:.2} s, {}",
                     of(|it| it.snapshot_s),
                     size(of(|it| it.snapshot_bytes))
                 ),
@@ -279,6 +293,7 @@ mod tests {
         let mut table = Table::default();
         for start_s in [3.0, 1.0, 2.0] {
             let figures = Figures {
+                stop_s: 0.5,
                 start_s,
                 publish_p50_ms: 0.5,
                 publish_p99_ms: 2.0,
@@ -294,13 +309,14 @@ mod tests {
         let row = page.text.lines().last().unwrap();
         let cells: Vec<&str> = row.split('|').map(str::trim).collect();
         assert_eq!(
-            cells[1..7],
+            cells[1..8],
             [
                 "1.00 M entries",
-                "2.0 s",
+                "0.50 s",
+                "2.00 s",
                 "0.50 and 2.0 ms",
                 "1.0 ms",
-                "4.0 s, 310 MB",
+                "4.00 s, 310 MB",
                 "7.9 GB"
             ]
         );
