@@ -408,8 +408,12 @@ async fn g8_unread_http2_stream_is_ended() {
 
 #[tokio::test]
 async fn g8_slowly_read_http2_stream_continues() {
-    let server = Server::with(|config| config.http.write_stall = Duration::from_millis(300)).await;
-    let payload = "x".repeat(200_000);
+    /// Far above the pauses of this client, also on a busy machine.
+    const WRITE_STALL: Duration = Duration::from_secs(2);
+    /// Reading this much takes 3 s: one frame of 16 KiB every 50 ms.
+    const BYTES: usize = 1_000_000;
+    let server = Server::with(|config| config.http.write_stall = WRITE_STALL).await;
+    let payload = "x".repeat(BYTES);
     server.timeline.publish(&format!(
         "{{\"Topic\":\"Job\",\"Type\":\"A\",\"Payload\":{{\"x\":\"{payload}\"}}}}"
     ));
@@ -424,13 +428,13 @@ async fn g8_slowly_read_http2_stream_continues() {
         .unwrap();
     let mut body = sender.send_request(request).await.unwrap().into_body();
     let mut read = 0;
-    while read < 200_000 {
+    while read < BYTES {
         let frame = body.frame().await.unwrap().unwrap();
         read += frame.data_ref().unwrap().len();
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     // A stream without events is not stalled.
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    tokio::time::sleep(WRITE_STALL * 5 / 3).await;
     server.timeline.publish_many("Job", 1);
     let frame = body.frame().await.unwrap().unwrap();
     assert!(!frame.data_ref().unwrap().is_empty());

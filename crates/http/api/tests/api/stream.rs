@@ -569,7 +569,8 @@ async fn damaged_history_cuts_the_stream_and_is_counted() {
 #[tokio::test]
 async fn stalled_subscriber_is_disconnected_without_affecting_others() {
     let server = Server::with(|config| {
-        config.http.write_stall = Duration::from_millis(200);
+        // Far above the pauses of the subscriber that reads, also on a busy machine.
+        config.http.write_stall = Duration::from_secs(2);
         config.stream.heartbeat = LONG;
     })
     .await;
