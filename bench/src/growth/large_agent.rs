@@ -14,6 +14,8 @@ use crate::process::Server;
 
 /// How long an agent may take to start: it first reads its whole state.
 const START_LIMIT: Duration = Duration::from_secs(900);
+/// The agent adds a segment to the chain of digests within this time.
+const CHAIN_PAUSE: Duration = Duration::from_secs(3);
 const POLL_PAUSE: Duration = Duration::from_millis(2);
 
 /// Raises the limits that would reject the largest sizes, and keeps the whole history.
@@ -62,6 +64,22 @@ impl<'a> LargeAgent<'a> {
             .push(std::mem::replace(&mut self.server, server));
         self.address = address;
         Ok(())
+    }
+
+    /// Waits until the agent has computed the digests of the history. The bench fills it faster than that, so this work
+    /// would share the disk with the snapshot of a large history, but not with that of a small one.
+    pub fn await_digests(&self) {
+        // There is no head before the first segment is sealed.
+        let head = || get(self.address, "/v1/history/head").ok();
+        let mut before = head();
+        loop {
+            std::thread::sleep(CHAIN_PAUSE);
+            let now = head();
+            if now == before {
+                return;
+            }
+            before = now;
+        }
     }
 
     /// Evicts the history from the page cache. Otherwise a small one would be read from memory, and a large one from

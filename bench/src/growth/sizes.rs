@@ -186,6 +186,7 @@ fn figures(
     let key = |number| number * STRIDE % size;
     let delays = publish(address, PAUSE, key, |published| published == EVENTS)?;
     let memory_bytes = agent.server.resident_bytes()? as f64;
+    agent.await_digests();
     agent.evict_history()?;
     let (snapshot_bytes, snapshot_time) = read_snapshot(address)?;
     Ok(Figures {
