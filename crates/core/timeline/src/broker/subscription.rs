@@ -136,6 +136,10 @@ impl Subscription {
             if let Some(slice) = self.next_ready() {
                 return Poll::Ready(Ok(slice));
             }
+            if !self.ready.is_empty() {
+                // The turn is over. Reading the ring now would return the unfiltered batches again.
+                continue;
+            }
             if self.reading.is_some() {
                 match self.poll_reading(context) {
                     Poll::Pending => return Poll::Pending,
