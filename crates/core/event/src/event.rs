@@ -36,6 +36,7 @@ impl Frame {
 
 /// A decoded event, for programs that read streams. Fields that a server does not send (Nomad sends
 /// no `Id`, `Time`, `Node` or `Source`) are empty.
+// Programs build and match the types of this file with all their fields, so a further field breaks them.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Event {
@@ -69,6 +70,7 @@ pub struct Event {
     pub source: String,
     /// Accessor ID of the token with which the event was published. Publishers cannot set it. Empty if it was the
     /// agents' own token, or none.
+    #[cfg(not(feature = "without-publisher"))]
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub publisher: String,
     /// An object or null, unchanged from the publisher.
