@@ -147,14 +147,29 @@ fn application_sees_what_its_policies_permit_until_it_is_removed() -> Result<()>
             &["--namespace", namespace, "publish", "T", "X", "--key", key],
         )?;
     }
-    let mut streams = Vec::new();
-    for agent in &agents {
-        let mut stream = follow(agent, secret, "from=beginning&namespace=*")?;
-        let frame: Value = stream.next_frame()?;
-        assert_eq!(frame["Events"][0]["Key"], "visible", "{frame}");
-        streams.push(stream);
-    }
+    let follow_all = |secret| {
+        let streams = agents.iter().map(|agent| {
+            let mut stream = follow(agent, secret, "from=beginning&namespace=*")?;
+            let frame: Value = stream.next_frame()?;
+            assert_eq!(frame["Events"][0]["Key"], "visible", "{frame}");
+            Ok(stream)
+        });
+        streams.collect::<Result<Vec<Stream>>>()
+    };
+    let streams = follow_all(secret)?;
+    let new_secret = "a new secret of more than thirty-two bytes";
+    let change = format!(r#"{{"Secret":"{new_secret}"}}"#);
+    let headers = [("X-Nomad-Token", TOKEN)];
+    let path = "/v1/apps/dashboard";
+    tidings_interop::request(server.address(), "PUT", path, &headers, change.as_bytes())?.json()?;
+    await_end(streams)?;
+    let streams = follow_all(new_secret)?;
     app(server, &["del", "dashboard"])?;
+    await_end(streams)
+}
+
+/// Checks that the streams end soon.
+fn await_end(streams: Vec<Stream>) -> Result<()> {
     let removed = Instant::now();
     for mut stream in streams {
         while stream.next_chunk()?.is_some() {

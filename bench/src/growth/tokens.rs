@@ -20,7 +20,7 @@ const REQUESTS: u32 = 50_000;
 /// How often each token is measured.
 const TURNS: usize = 15;
 /// A request with the same answer for all tokens.
-const PATH: &str = "/v1/servers";
+const PATH: &str = "/v1/addresses";
 
 /// Returns the CPU time of a small request with the agents' own token, and how much more a stored token costs: alone, and
 /// among `tokens` tokens and a tenth of that many policies.

@@ -6,7 +6,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use futures_util::future::BoxFuture;
 use serde_json::value::RawValue;
 use tidings_api::{
-    Backend, CommandResult, INVALID_PAYLOAD_CODE, ProposeFailure, gluster_event, payload_validators,
+    Backend, CommandResult, INVALID_PAYLOAD_CODE, ProposeFailure, RESERVED_TOPIC_CODE,
+    gluster_event, payload_validators, reserved_topic_reason,
 };
 use tidings_event::{DEFAULT_NAMESPACE, NewEvent};
 use tidings_event_types::PayloadValidatorCache;
@@ -73,7 +74,17 @@ impl EventSink for TimelineSink {
         parse_text(line, now(), self.gluster_server.id())
     }
 
+    /// The events of a relay name the relay's token instead.
+    fn names_publishers(&self) -> bool {
+        self.backend.stores_tokens()
+    }
+
     fn validate(&self, events: &[NewEvent<'_>]) -> Result<(), Rejection> {
+        let mut topics = events.iter().map(|event| &*event.topic);
+        if let Some(message) = topics.find_map(reserved_topic_reason) {
+            let code = RESERVED_TOPIC_CODE.to_owned();
+            return Err(Rejection { code, message });
+        }
         let validators = payload_validators(&self.backend, &self.payload_validators);
         validators.check(events).map_err(|invalid| Rejection {
             code: INVALID_PAYLOAD_CODE.to_owned(),

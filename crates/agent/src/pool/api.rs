@@ -6,11 +6,11 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use tidings_api::{FireFailure, Metric, PoolEvent as ApiEvent, PoolMember};
+use tidings_api::{FireFailure, Metric, PoolEvent as ApiEvent, PoolMember, RecordEvent};
 use tidings_gossip::Name;
 use tidings_gossip::serf::SerfMember;
 use tidings_gossip::wire::serf::{LamportTime, UserEvent};
-use tidings_recorder::{ActiveRecorder, EventId, RecorderStatus};
+use tidings_recorder::{ActiveRecorder, EventId, RecorderStatus, timeline_event};
 use tidings_serf_agent::SerfAgent;
 use tidings_serf_node::{PoolEvent, PoolStats, Subscription};
 use tokio::sync::watch;
@@ -285,22 +285,22 @@ impl tidings_api::Pool for PoolApi {
         &self,
         name: String,
         payload: Bytes,
+        record: Option<RecordEvent>,
     ) -> BoxFuture<'static, Result<ApiEvent, FireFailure>> {
         let pool = self.agent.pool().clone();
-        async move {
-            let name = Name::from(name);
-            let sent = pool.send_event(name.clone(), payload.clone(), false).await;
-            let ltime = sent
+        // In a task, so that the pool gets a recorded event even if the client disconnects.
+        let sending = tokio::spawn(async move {
+            let event = (pool.prepare_event(Name::from(name), payload).await)
                 .map_err(|_| FireFailure::Left)?
                 .map_err(|error| FireFailure::TooLarge(error.to_string()))?;
-            Ok(api_event(&UserEvent {
-                ltime,
-                name,
-                payload,
-                coalesce: false,
-            }))
-        }
-        .boxed()
+            if let Some(record) = record {
+                record(timeline_event(EventId::of(&event), &event)).await;
+            }
+            let described = api_event(&event);
+            let sent = pool.send_prepared_event(event).await;
+            sent.map(|()| described).map_err(|_| FireFailure::Left)
+        });
+        async move { sending.await.unwrap_or(Err(FireFailure::Left)) }.boxed()
     }
 
     fn events(&self) -> Vec<ApiEvent> {

@@ -1,14 +1,17 @@
 //! Passes new events of the timeline to the handlers of their topics.
 
 use std::future::poll_fn;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use tidings_api::{FollowChunk, FollowRequest, FollowStart, Upstream as _};
-use tidings_event::{Filter, FrameView, Index, NamespaceSet, TopicSet};
+use futures_util::TryStreamExt as _;
+use http::{HeaderMap, Method};
+use serde_json::Value;
+use tidings_api::{FollowChunk, FollowRequest, FollowStart, ForwardRequest, Upstream as _};
+use tidings_event::{Filter, FrameView, Index, NamespaceSet, Timestamp, TopicSet};
 use tidings_event_handlers::{Handlers, TimelineEvent};
 use tidings_timeline::SubscriptionError;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 
 use crate::roles::Role;
@@ -19,9 +22,16 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause after a stream has ended.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
+/// Time within which a relay's first stream counts as opened at the start.
+const START_DELAY_MAX: Duration = Duration::from_millis(500);
+
 /// Runs until it is dropped.
 pub(super) async fn run(role: Role, handlers: Handlers) {
-    let mut next = None;
+    let topics = subscribed_topics(&handlers);
+    let mut next = match &role {
+        Role::Relay(relay) if !topics.is_empty() => Some(find_start(relay.relay(), &topics).await),
+        _ => None,
+    };
     loop {
         let topics = subscribed_topics(&handlers);
         if topics.is_empty() {
@@ -83,6 +93,65 @@ async fn follow_local_timeline(
     *next = Some(stream.cursor().next());
 }
 
+/// Finds the first frame since the start of a relay. Waits for a server.
+///
+/// The relay's first stream begins later than that: its spool sends events as soon as a server is back, and so do other
+/// publishers.
+async fn find_start(relay: &tidings_relay::Relay, topics: &[String]) -> Index {
+    let started = Instant::now();
+    let opened_at = loop {
+        match relay.follow(follow_request(topics, FollowStart::Now)).await {
+            Ok(stream) => break stream.considered().next(),
+            Err(_) => sleep(RETRY_DELAY).await,
+        }
+    };
+    // From the elapsed time, because a machine may set its clock only when its network is back.
+    let by_time = match started.elapsed() {
+        delay if delay > START_DELAY_MAX => {
+            first_frame_since(relay, SystemTime::now() - delay).await
+        }
+        _ => None,
+    };
+    let earlier = by_time.into_iter().chain(relay.first_published().await);
+    earlier.fold(opened_at, Index::min)
+}
+
+/// Asks a server for the first frame at or after a time.
+async fn first_frame_since(relay: &tidings_relay::Relay, time: SystemTime) -> Option<Index> {
+    let time = Timestamp::from(time);
+    let forwarding = relay.forward(ForwardRequest {
+        method: Method::GET,
+        target: format!("/v1/history?namespace=*&limit=1&after={time}"),
+        headers: HeaderMap::new(),
+        body: Bytes::new(),
+    });
+    let read = async {
+        let pieces: Vec<Bytes> = forwarding.await.ok()?.body.try_collect().await.ok()?;
+        let page: Value = serde_json::from_slice(&pieces.concat()).ok()?;
+        page["From"].as_u64().map(Index)
+    };
+    let first = read.await;
+    if first.is_none() {
+        warn!(
+            "cannot read the history: handlers may miss events from before the first connection to a server"
+        );
+    }
+    first
+}
+
+fn follow_request(topics: &[String], from: FollowStart) -> FollowRequest {
+    FollowRequest {
+        filter: filter(topics),
+        topics: topics.to_vec(),
+        namespace: Some("*".to_owned()),
+        expression: None,
+        caller: String::new(),
+        from,
+        or_snapshot: false,
+        strict: false,
+    }
+}
+
 /// Follows the timeline through a relay, until the stream ends or the topics change.
 async fn follow_servers(
     relay: &tidings_relay::Relay,
@@ -90,16 +159,8 @@ async fn follow_servers(
     topics: &[String],
     next: &mut Option<Index>,
 ) {
-    let followed = relay.follow(FollowRequest {
-        filter: filter(topics),
-        topics: topics.to_vec(),
-        namespace: Some("*".to_owned()),
-        expression: None,
-        caller: String::new(),
-        from: next.map_or(FollowStart::Now, FollowStart::At),
-        or_snapshot: false,
-        strict: false,
-    });
+    let from = next.map_or(FollowStart::Now, FollowStart::At);
+    let followed = relay.follow(follow_request(topics, from));
     let Ok(mut stream) = followed.await else {
         return sleep(RETRY_DELAY).await;
     };

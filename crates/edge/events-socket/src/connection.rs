@@ -74,13 +74,19 @@ impl Shared {
 pub(crate) async fn serve(stream: UnixStream, shared: Arc<Shared>) {
     let _connection = shared.counters.count_connection();
     let source = program_name(&stream).unwrap_or_else(|| DEFAULT_SOURCE.to_owned());
+    let mut stamper = Stamper::new(&*shared.config.node, source, Ulid::generate().random());
+    if shared.sink.names_publishers()
+        && let Ok(program) = stream.peer_cred()
+    {
+        stamper = stamper.with_publisher(format!("socket/{}", program.uid()));
+    }
     let (stream, responses) = stream.into_split();
     let (groups, unanswered) = mpsc::channel(UNANSWERED_GROUPS_MAX);
     let reader = LineReader {
         stream,
         buffer: BytesMut::new(),
         searched: 0,
-        stamper: Stamper::new(&*shared.config.node, source, Ulid::generate().random()),
+        stamper,
         groups,
         shared: &shared,
     };

@@ -21,10 +21,15 @@ pub trait EventSink: Send + Sync + 'static {
     /// The line is not an event.
     fn parse_text(&self, line: &str) -> Result<NewEvent<'static>, Rejection>;
 
-    /// Validates payloads against the schemas of their event types.
+    /// Whether events get a `Publisher` that names the user of their program.
+    fn names_publishers(&self) -> bool {
+        false
+    }
+
+    /// Checks that programs may publish these events, and validates payloads against the schemas of their event types.
     ///
     /// # Errors
-    /// A payload does not match its schema.
+    /// A topic is reserved, or a payload does not match its schema.
     fn validate(&self, _events: &[NewEvent<'_>]) -> Result<(), Rejection> {
         Ok(())
     }

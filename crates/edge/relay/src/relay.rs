@@ -34,6 +34,13 @@ const BUSY_RETRY: Duration = Duration::from_millis(20);
 /// Additional timeout of a blocking query: the longest wait, and its jitter.
 const BLOCKING_QUERY_EXTRA: Duration = Duration::from_secs(11 * 60);
 
+/// Additional timeout of a change of the servers, and of the test of a webhook, whose receiver may take ten minutes.
+const SLOW_CHANGE_EXTRA: Duration = Duration::from_secs(11 * 60);
+
+/// How long [`Relay::first_published`] waits for the spool, and how often it checks.
+const FIRST_PUBLISHED_WAIT_MAX: Duration = Duration::from_secs(10);
+const FIRST_PUBLISHED_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
 /// Why a relay cannot start.
 #[derive(Debug, Error)]
 #[non_exhaustive]
@@ -147,6 +154,19 @@ impl Relay {
         }
     }
 
+    /// The first frame that an event of this relay has become since the start; `None` if there is none. Waits for a while
+    /// if the spool has events, because a server may have stored them without having answered yet.
+    pub async fn first_published(&self) -> Option<Index> {
+        let first = &self.inner.servers.first_published;
+        let waiting = async {
+            while first.get().is_none() && self.inner.outbox.status().transactions > 0 {
+                tokio::time::sleep(FIRST_PUBLISHED_POLL_INTERVAL).await;
+            }
+        };
+        let _ = tokio::time::timeout(FIRST_PUBLISHED_WAIT_MAX, waiting).await;
+        first.get().copied()
+    }
+
     async fn forward_request(
         self,
         request: ForwardRequest,
@@ -154,6 +174,9 @@ impl Relay {
         let client = self.inner.servers.known_client()?;
         let is_blocking = request.target.contains("index=");
         let is_read = request.method == Method::GET || request.method == Method::HEAD;
+        let path = request.target.split('?').next().unwrap_or_default();
+        let is_slow_change = path.starts_with("/v1/servers/")
+            || (path.starts_with("/v1/webhooks/") && path.ends_with("/test") && !is_read);
         let request = PassedRequest {
             method: request.method,
             target: request.target,
@@ -161,6 +184,7 @@ impl Relay {
             body: request.body,
             extra: match is_blocking {
                 true => BLOCKING_QUERY_EXTRA,
+                false if is_slow_change => SLOW_CHANGE_EXTRA,
                 false => Duration::ZERO,
             },
         };

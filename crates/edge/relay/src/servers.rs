@@ -1,11 +1,12 @@
 //! The servers that a relay knows, and whether it reaches them.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tidings_api::UpstreamFailure;
 use tidings_client::{Client, ClientConfig, ConfigError, TlsConfig, Token, Url};
+use tidings_event::Index;
 use tidings_spool::{Reachability, ServerReachability};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -34,6 +35,8 @@ pub(crate) struct Servers {
     client: Arc<watch::Sender<Option<Client>>>,
     reachability: ServerReachability,
     access: Arc<Mutex<ServerAccess>>,
+    /// The first frame that a transaction of the spool has become since the start.
+    pub(crate) first_published: Arc<OnceLock<Index>>,
 }
 
 /// How a relay connects and authenticates to servers.
@@ -66,6 +69,7 @@ impl Servers {
         let servers = Servers {
             client: Arc::new(watch::Sender::new(None)),
             reachability: ServerReachability::default(),
+            first_published: Arc::default(),
             access: Arc::new(Mutex::new(ServerAccess {
                 client_config: ClientConfig {
                     addresses: Vec::new(),

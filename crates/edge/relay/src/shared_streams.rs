@@ -99,7 +99,7 @@ pub(crate) struct FilterKey {
     pub(crate) topics: Vec<String>,
     pub(crate) namespace: Option<String>,
     pub(crate) expression: Option<String>,
-    /// Accessor ID of the subscriber's token, which limits what the filter matches.
+    /// Identifies the subscriber's permissions, which limit what the filter matches.
     pub(crate) caller: String,
 }
 

@@ -1,5 +1,6 @@
 //! Sends the spool's transactions to a server: pipelined, over HTTP.
 
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -8,7 +9,7 @@ use tidings_client::{
     Acknowledgements, ClientError, PassedRequest, PublishStreamConfig, SenderNumbers, Transaction,
     TransactionSender,
 };
-use tidings_event::make_readable;
+use tidings_event::{Index, make_readable};
 use tidings_spool::{
     Answer, AnswerStream, ConnectionClosed, SequenceStart, ServerConnector, ServersUnavailable,
     TransactionSink,
@@ -30,7 +31,10 @@ const UNREACHABLE_AFTER: Duration = Duration::from_secs(2);
 
 pub(crate) struct HttpSink(TransactionSender);
 
-pub(crate) struct HttpAnswers(Acknowledgements);
+pub(crate) struct HttpAnswers {
+    acknowledgements: Acknowledgements,
+    first_published: Arc<OnceLock<Index>>,
+}
 
 impl ServerConnector for Servers {
     type Sink = HttpSink;
@@ -48,7 +52,11 @@ impl ServerConnector for Servers {
                 first: start.first_number,
             }),
         });
-        (HttpSink(sink), HttpAnswers(answers))
+        let answers = HttpAnswers {
+            acknowledgements: answers,
+            first_published: Arc::clone(&self.first_published),
+        };
+        (HttpSink(sink), answers)
     }
 
     async fn check(&self) -> Result<(), ServersUnavailable> {
@@ -85,7 +93,7 @@ impl TransactionSink for HttpSink {
 
 impl AnswerStream for HttpAnswers {
     async fn next(&mut self) -> Option<Result<Answer, ServersUnavailable>> {
-        let acknowledgement = match self.0.next().await? {
+        let acknowledgement = match self.acknowledgements.next().await? {
             Ok(acknowledgement) => acknowledgement,
             Err(error) => return Some(Err(unavailable(&error))),
         };
@@ -93,7 +101,10 @@ impl AnswerStream for HttpAnswers {
             Ok(published) if published.spooled => Answer::Spooled,
             Ok(published) => Answer::Outcome(match (published.duplicate, published.index) {
                 (true, index) => Outcome::Duplicate { index },
-                (false, index) => Outcome::Published { index },
+                (false, index) => {
+                    self.first_published.get_or_init(|| index);
+                    Outcome::Published { index }
+                }
             }),
             Err(rejection) => Answer::Rejected {
                 code: rejection.code,

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use ulid::Ulid;
 
 use crate::audit_log::AuditLog;
-use crate::auth::Authorizer;
+use crate::auth::{Authorizer, DenialCheck};
 use crate::backend::Backend;
 use crate::caller::Caller;
 use crate::callers::Callers;
@@ -100,6 +100,7 @@ pub(crate) struct App {
     pub(crate) backend: Backend,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) authorizer: Authorizer,
+    pub(crate) denial_check: DenialCheck,
     pub(crate) callers: Callers,
     pub(crate) jwt_callers: JwtCallers,
     pub(crate) relay_callers: RelayCallers,
@@ -121,9 +122,10 @@ impl App {
     pub(crate) fn new(backend: Backend, config: ApiConfig, shared: &ApiShared) -> App {
         App {
             authorizer: Authorizer::new(&config.http),
+            denial_check: DenialCheck::default(),
             callers: Callers::default(),
             jwt_callers: JwtCallers::default(),
-            relay_callers: RelayCallers::default(),
+            relay_callers: RelayCallers::new(config.http.token.is_some()),
             relay_applications: RelayApplications::default(),
             audit_log: AuditLog::default(),
             config,

@@ -8,6 +8,7 @@ use http::StatusCode;
 use http::request::Parts;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
 use std::sync::Arc;
 use std::time::SystemTime;
 use tidings_access::{Grants, Level, Permission, Rights};
@@ -16,6 +17,7 @@ use tidings_timeline::StateView;
 use tracing::info;
 
 use crate::app::{App, ServerApp};
+use crate::audit_log::AuditDetails;
 use crate::auth::{AppRejection, AppToken, Denied};
 use crate::backend::Backend;
 use crate::caller::Identity;
@@ -89,6 +91,16 @@ pub(crate) enum TokenCheck {
     Removed,
 }
 
+// === impl Application ===
+
+impl Application {
+    /// A number that changes with the secret. Relays get it, so it is too short to help with finding the secret.
+    pub(crate) fn secret_version(&self) -> u32 {
+        let hash = Sha256::digest(format!("version {}", self.secret));
+        u32::from_le_bytes([hash[0], hash[1], hash[2], hash[3]])
+    }
+}
+
 // === impl Role ===
 
 impl Role {
@@ -144,10 +156,9 @@ pub(crate) async fn verify_request(
 ) -> Result<(), ApiError> {
     let whole = std::mem::take(body);
     let whole = read_body(app, whole, app.config.publish.body_bytes).await?;
-    let verified = token.verify_request(parts, &whole);
-    verified.map_err(|rejection| ApiError::from(Denied::Application(rejection)))?;
     *body = Body::from(Bytes::copy_from_slice(&whole));
-    Ok(())
+    let verified = token.verify_request(parts, &whole);
+    verified.map_err(|rejection| Denied::Application(rejection).into())
 }
 
 /// Verifies the signature and the time of a token. The error is `None` if no application has signed it.
@@ -175,16 +186,33 @@ pub(crate) async fn check(
     let knows_policies = query.flag(POLICIES_PARAMETER) == Ok(true);
     let presented = read_body(&app, request.into_body(), TOKEN_CHECK_BYTES_MAX).await?;
     let view = app.state();
+    let mut check = check_for_relay(&app, &view, &id, &presented, knows_policies);
+    if matches!(check, TokenCheck::Unknown | TokenCheck::Removed) {
+        let version = view.records_version();
+        if (app.denial_check.is_outdated(&*app.timeline, version)).await? {
+            check = check_for_relay(&app, &app.state(), &id, &presented, knows_policies);
+        }
+    }
+    Ok(json_response(&json!(check)))
+}
+
+fn check_for_relay(
+    app: &App,
+    view: &StateView,
+    id: &str,
+    presented: &[u8],
+    knows_policies: bool,
+) -> TokenCheck {
     let permitted = |id: &str| {
-        let identity = app.callers.of_application(&view, id);
+        let identity = app.callers.of_application(view, id);
         identity.map_or(TokenCheck::Removed, |identity| {
             TokenCheck::Permitted(CheckedCaller::from(&*identity))
         })
     };
-    let check = match AppToken::parse(&presented) {
-        None if presented.is_empty() && knows_policies => permitted(&id),
+    match AppToken::parse(presented) {
+        None if presented.is_empty() && knows_policies => permitted(id),
         None => TokenCheck::Unknown,
-        Some(token) => match check_token(&view, &token) {
+        Some(token) => match check_token(view, &token) {
             Ok(_) if knows_policies => permitted(token.application()),
             // The relay knows roles only, and these policies may permit less.
             Ok(application) if !application.policies.is_empty() => {
@@ -193,8 +221,7 @@ pub(crate) async fn check(
             Ok(application) => TokenCheck::Good(application.role),
             Err(rejection) => rejection.map_or(TokenCheck::Unknown, TokenCheck::Rejected),
         },
-    };
-    Ok(json_response(&json!(check)))
+    }
 }
 
 /// `GET /v1/apps`.
@@ -262,9 +289,13 @@ pub(crate) async fn put(
     let record = record.map_err(|error| ApiError::internal(error.to_string()))?;
     write(&app, &id, Some(&record)).await?;
     info!(application = id, ?role, "added or changed an application");
-    Ok(json_response(
-        &json!({ "Id": id, "Role": role, "Policies": policies }),
-    ))
+    let description = json!({ "Id": id, "Role": role, "Policies": policies });
+    let mut response = json_response(&description);
+    response.extensions_mut().insert(AuditDetails {
+        target: None,
+        details: description,
+    });
+    Ok(response)
 }
 
 /// `DELETE /v1/apps/{id}`.

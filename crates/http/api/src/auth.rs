@@ -1,4 +1,6 @@
 mod app_token;
+mod denial_check;
+mod revocation;
 
 use std::net::IpAddr;
 
@@ -11,9 +13,15 @@ use crate::cors::{Origin, allowed_origin};
 use crate::error::ApiError;
 use crate::token::Token;
 pub(crate) use app_token::{AppRejection, AppToken};
+pub(crate) use denial_check::{DenialCheck, check_has_state, depends_on_state};
+pub(crate) use revocation::until_revoked;
 
 /// The header that clients of Nomad use for their token.
 pub(crate) const NOMAD_TOKEN: &str = "x-nomad-token";
+
+/// The header in which a relay passes on the token of a client that has the relay's own. The relay's token applies unless
+/// this one is the server's own, too.
+pub(crate) const CLIENT_TOKEN: &str = "x-tidings-client-token";
 
 /// What a request does. Every route declares its action; a route without one is denied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +54,7 @@ pub(crate) enum Action {
     ReadWebhooks,
     /// Change webhooks and their deliveries.
     ChangeWebhooks,
-    /// Read settings, and digests of the whole history.
+    /// Read the servers, settings, and digests of the whole history.
     ReadServers,
     /// Change servers and settings.
     ChangeServers,
@@ -56,7 +64,7 @@ pub(crate) enum Action {
     ReadAccess,
     /// Change tokens, policies and applications.
     ChangeAccess,
-    /// Check the token of a client of a relay.
+    /// Check the token of a client of a relay, or report that the relay has denied a request.
     CheckTokens,
 }
 
@@ -191,6 +199,12 @@ impl Authorizer {
         } else {
             Err(Denied::WrongToken)
         }
+    }
+
+    /// Whether a relay has forwarded the request for a client that has this agent's own token.
+    pub(crate) fn has_own_client_token(&self, headers: &HeaderMap) -> bool {
+        let tokens = self.token.as_ref().zip(headers.get(CLIENT_TOKEN));
+        tokens.is_some_and(|(own, presented)| own.matches(presented.as_bytes()))
     }
 
     fn is_own_name(&self, host: &str) -> bool {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use tidings_access::TOKEN_PREFIX;
 use tidings_timeline::{EncodedCommands, TimelineId};
 
 use crate::timeline::{ProposeFailure, Submitted, Timeline};
@@ -33,6 +34,15 @@ impl Backend {
         match self {
             Backend::Server(timeline) => timeline.submit(group),
             Backend::Relay(upstream) => upstream.submit(group),
+        }
+    }
+
+    /// Whether this is a server that stores tokens. Only then is it certain that all servers can read events with a
+    /// `Publisher`: tokens are created after the last server of a version without them was upgraded.
+    pub fn stores_tokens(&self) -> bool {
+        match self {
+            Backend::Server(timeline) => timeline.state().record_kind(TOKEN_PREFIX).count > 0,
+            Backend::Relay(_) => false,
         }
     }
 

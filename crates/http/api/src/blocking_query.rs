@@ -1,20 +1,25 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_event::Index;
+use bytes::Bytes;
+use tidings_event::{EventView, Filter, FrameView, Index};
 use tidings_go_format::GoDuration;
 use tidings_timeline::StateView;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 use ulid::Ulid;
 
 use crate::app::{App, ServerApp};
 use crate::error::ApiError;
+use crate::frame_lines::split_lines;
 use crate::metrics::GaugeGuard;
 use crate::query_parameters::QueryParameters;
 
 /// The server extends waits by a random time of up to this fraction, so that queries that began together do not end
 /// together (Nomad: `rpc.go`).
 const WAIT_JITTER_FRACTION: u32 = 16;
+
+/// How long a query keeps a state to compare the next one with.
+const STATE_KEPT_MAX: Duration = Duration::from_secs(5);
 
 /// A query that waits for a change.
 pub(crate) struct BlockingQuery {
@@ -93,6 +98,54 @@ impl BlockingQuery {
                 () = sleep_until(deadline) => return app.state(),
                 () = app.shutdown.begun() => return app.state(),
             }
+        }
+    }
+
+    /// Like [`wait`](BlockingQuery::wait), for a caller that sees only some entries of a topic. The index of the topic
+    /// would reveal changes of the others. So this waits for an event that matches `filter`, and has changed an entry
+    /// whose key `is_selected`.
+    pub(crate) async fn wait_for_visible(
+        &self,
+        app: &ServerApp,
+        filter: Filter,
+        is_selected: impl Fn(&str) -> bool,
+    ) -> Arc<StateView> {
+        let mut before = app.state();
+        if self.index == Index::ZERO {
+            return before;
+        }
+        let seen = self.index.min(before.index);
+        let mut events = app.timeline.broker().subscribe(filter, seen.next());
+        let deadline = Instant::now() + self.wait_time();
+        let _waiting = GaugeGuard::new(&app.metrics, |metrics| &metrics.blocking_queries);
+        loop {
+            let lines = tokio::select! {
+                chunk = events.next() => match chunk {
+                    Ok(chunk) => chunk.bytes,
+                    // Retention has removed events that may have been changes, or the server is stopping.
+                    Err(_) => return app.state(),
+                },
+                // An old state keeps all entries in memory that have changed since.
+                () = sleep(STATE_KEPT_MAX) => Bytes::new(),
+                () = sleep_until(deadline) => return app.state(),
+                () = app.shutdown.begun() => return app.state(),
+            };
+            let view = app.state();
+            let is_change = |event: &EventView<'_>| {
+                let (topic, namespace, key) = (event.topic(), event.namespace(), event.key());
+                is_selected(&key)
+                    && match view.entry(&topic, &namespace, &key) {
+                        Some(entry) => entry.modify_index > seen,
+                        // Without a state from before the event, it may have been a deletion.
+                        None if event.index() <= before.index => true,
+                        None => before.entry(&topic, &namespace, &key).is_some(),
+                    }
+            };
+            let mut frames = split_lines(&lines).filter_map(|line| FrameView::parse(line).ok());
+            if frames.any(|frame| frame.events().iter().any(is_change)) {
+                return view;
+            }
+            before = view;
         }
     }
 }

@@ -6,15 +6,15 @@
 //!    └── withholds the response if the handler did not apply the caller's permissions ◀┘
 //! ```
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::task::Context;
 
 use axum::extract::FromRequestParts;
 use http::StatusCode;
 use http::request::Parts;
 use tidings_access::{Creator, Grants, Level, Permission, Right};
-use tidings_event::{DEFAULT_NAMESPACE, Filter, NewEvent};
+use tidings_event::{DEFAULT_NAMESPACE, Filter, NewEvent, Timestamp};
 
 use crate::app::App;
 use crate::error::ApiError;
@@ -22,6 +22,12 @@ use crate::shutdown::{ShutdownSignal, ShutdownWatch};
 
 /// Topics of events that only tidings itself publishes.
 const RESERVED_TOPICS: [&str; 5] = ["Audit", "Catalog", "Delivery", "Member", "Timeline"];
+
+/// Error code for an event of a topic that only tidings itself publishes to.
+pub const RESERVED_TOPIC_CODE: &str = "topic_reserved";
+
+/// Error code for a request that ends because its token has changed. The same request may succeed when it is sent again.
+pub(crate) const ACCESS_CHANGED_CODE: &str = "access_changed";
 
 /// The owner of a token, or the anonymous sender of a request without a token.
 #[derive(Debug, Default)]
@@ -34,6 +40,39 @@ pub(crate) struct Identity {
     pub(crate) grants: Arc<Grants>,
     /// Begins when the token is revoked or expires, and when its permissions change.
     pub(crate) revoked: ShutdownSignal,
+    /// Set before `revoked` begins if the token is still valid, with other permissions.
+    pub(crate) successor: OnceLock<Arc<Identity>>,
+    /// When the token expires. Relays need it while they reach no server.
+    pub(crate) expires: Option<Timestamp>,
+    /// Changes with the secret of an application; 0 for other callers.
+    pub(crate) secret_version: u32,
+}
+
+impl Identity {
+    /// The caller with the agents' own token, and every caller of an agent that requires none.
+    pub(crate) fn unlimited() -> Identity {
+        Identity {
+            grants: Arc::new(Grants::unlimited()),
+            ..Identity::default()
+        }
+    }
+
+    /// Returns the identity that further requests get: this one if `current` gives the same access. Otherwise this one is
+    /// revoked.
+    pub(crate) fn update(self: &Arc<Identity>, current: Arc<Identity>) -> Arc<Identity> {
+        if self.secret_version == current.secret_version {
+            if self.grants == current.grants {
+                return Arc::clone(self);
+            }
+            self.successor.get_or_init(|| Arc::clone(&current));
+        }
+        self.revoked.begin();
+        current
+    }
+
+    pub(crate) fn has_expired(&self, now: Timestamp) -> bool {
+        self.expires.is_some_and(|expires| expires <= now)
+    }
 }
 
 /// Tells a stream when its caller's token is revoked.
@@ -85,11 +124,10 @@ impl Caller {
         self.grants();
     }
 
-    /// Whether the handler has forgotten to apply the permissions, or the token was revoked meanwhile. Then the response
-    /// must not be sent.
+    /// Whether the handler has forgotten to apply the permissions. Then the response must not be sent.
     pub(crate) fn must_withhold(&self) -> bool {
         let is_forgotten = |is_applied: &Arc<AtomicBool>| !is_applied.load(Ordering::Relaxed);
-        self.is_applied.as_ref().is_some_and(is_forgotten) || self.identity.revoked.has_begun()
+        self.is_applied.as_ref().is_some_and(is_forgotten)
     }
 
     pub(crate) fn has_right(&self, right: Right, level: Level) -> bool {
@@ -170,10 +208,31 @@ impl Caller {
         }
     }
 
+    /// Whether the caller's access can end while the agent runs with the same configuration.
+    pub(crate) fn is_revocable(&self) -> bool {
+        !self.identity.accessor.is_empty()
+    }
+
+    /// The same caller after its permissions have changed; `None` if they have not, or its token is no longer valid.
+    pub(crate) fn successor(&self) -> Option<Caller> {
+        let successor = self.identity.successor.get()?;
+        Some(Caller::new(Arc::clone(successor), false))
+    }
+
+    /// The response to a request during which the caller was revoked.
+    pub(crate) fn revocation_error(&self) -> ApiError {
+        match self.identity.successor.get() {
+            Some(_) => ApiError::unavailable(
+                ACCESS_CHANGED_CODE,
+                "the permissions of the token changed during the request: send it again",
+            ),
+            None => ApiError::permission_denied(),
+        }
+    }
+
     /// Wakes a stream when the token is revoked; `None` if that cannot happen.
     pub(crate) fn revocation(&self) -> Option<Box<Revocation>> {
-        let is_revocable = !self.identity.accessor.is_empty();
-        is_revocable.then(|| {
+        self.is_revocable().then(|| {
             Box::new(Revocation {
                 watch: self.identity.revoked.watch(),
                 _identity: Arc::clone(&self.identity),
@@ -182,15 +241,22 @@ impl Caller {
     }
 }
 
+/// Why programs may not publish to this topic; `None` if they may.
+pub fn reserved_topic_reason(topic: &str) -> Option<String> {
+    RESERVED_TOPICS.contains(&topic).then(|| {
+        format!("only tidings itself publishes events of the topic {topic}: use another topic")
+    })
+}
+
 fn check_topic(topic: &str) -> Result<(), ApiError> {
-    if !RESERVED_TOPICS.contains(&topic) {
-        return Ok(());
+    match reserved_topic_reason(topic) {
+        None => Ok(()),
+        Some(reason) => Err(ApiError::new(
+            StatusCode::FORBIDDEN,
+            RESERVED_TOPIC_CODE,
+            reason,
+        )),
     }
-    Err(ApiError::new(
-        StatusCode::FORBIDDEN,
-        "topic_reserved",
-        format!("only tidings itself publishes events of the topic {topic}: use another topic"),
-    ))
 }
 
 fn forbidden_event(permission: &str, event: &NewEvent<'_>) -> ApiError {

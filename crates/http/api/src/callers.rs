@@ -12,6 +12,7 @@ use tidings_access::{
 use tidings_event::Timestamp;
 use tidings_timeline::{RecordKind, StateView};
 use tokio::time::{MissedTickBehavior, interval};
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::app::App;
 use crate::applications::{self, Application};
@@ -19,8 +20,8 @@ use crate::backend::Backend;
 use crate::caller::Identity;
 use crate::timeline::Timeline;
 
-/// How often callers with open streams are checked.
-const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// How often callers with open requests are checked.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The callers that have sent requests, so that a further request needs no more than a hash of its token.
 ///
@@ -60,22 +61,17 @@ impl AccessRecords {
 }
 
 impl KnownCaller {
-    /// Whether the records that concern access are still the same.
+    /// Whether the records that concern access are still the same, or the view is older than they are.
     fn is_current(&self, view: &StateView) -> bool {
         let version = view.records_version();
-        if self.seen_version.load(Ordering::Relaxed) == version {
+        if self.seen_version.load(Ordering::Relaxed) >= version {
             return true;
         }
         let is_same = self.records == AccessRecords::of(view);
         if is_same {
-            self.seen_version.store(version, Ordering::Relaxed);
+            self.seen_version.fetch_max(version, Ordering::Relaxed);
         }
         is_same
-    }
-
-    fn has_expired(&self, now: Timestamp) -> bool {
-        let token = self.token.as_ref();
-        token.is_some_and(|token| token.has_expired(now))
     }
 }
 
@@ -115,12 +111,12 @@ impl Callers {
             let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
             let outdated = known
                 .iter()
-                .filter(|(_, caller)| !caller.is_current(view) || caller.has_expired(now));
+                .filter(|(_, caller)| !caller.is_current(view) || caller.identity.has_expired(now));
             outdated.map(|(key, _)| key.clone()).collect()
         };
         for key in outdated {
             if let Some(caller) = self.find(view, &key)
-                && caller.has_expired(now)
+                && caller.identity.has_expired(now)
             {
                 caller.identity.revoked.begin();
             }
@@ -140,17 +136,21 @@ impl Callers {
         if current.is_none() && previous.is_none() {
             return None;
         }
-        if let Some(previous) = previous {
+        // All requests of a caller must share the identity in the map, because no other one is ever revoked. Another
+        // request may have stored one meanwhile.
+        let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
+        if let Some(previous) = known.get(key) {
+            if previous.is_current(view) {
+                return Some(Arc::clone(previous));
+            }
             match &mut current {
-                // Another record has changed. This caller's streams continue.
-                Some(current) if is_same(current, &previous) => {
-                    current.identity = Arc::clone(&previous.identity);
+                Some(current) if current.token == previous.token => {
+                    current.identity = previous.identity.update(Arc::clone(&current.identity));
                 }
                 _ => previous.identity.revoked.begin(),
             }
         }
         let current = current.map(Arc::new);
-        let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
         match &current {
             Some(current) => known.insert(key.to_owned(), Arc::clone(current)),
             None => known.remove(key),
@@ -173,10 +173,11 @@ pub(crate) async fn identify(
     }
 }
 
-/// Ends the streams of callers that may no longer have them, until the server stops.
+/// Ends the requests of callers that may no longer have them, until the server stops.
 pub(crate) async fn revoke_outdated_callers(app: Arc<App>) {
     let mut checks = interval(CHECK_INTERVAL);
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut asking: Option<AbortOnDropHandle<()>> = None;
     loop {
         tokio::select! {
             _ = checks.tick() => {}
@@ -190,27 +191,35 @@ pub(crate) async fn revoke_outdated_callers(app: Arc<App>) {
                 app.jwt_callers.revoke_outdated(&view, now);
             }
             Backend::Relay(upstream) => {
-                app.relay_callers.revoke_outdated(upstream).await;
-                app.relay_applications.revoke_outdated(upstream).await;
+                app.relay_callers.revoke_expired();
+                // In a task of its own, so that a silent server does not delay the expiry of tokens.
+                if asking.as_ref().is_none_or(|task| task.is_finished()) {
+                    let (app, upstream) = (Arc::clone(&app), Arc::clone(upstream));
+                    asking = Some(AbortOnDropHandle::new(tokio::spawn(async move {
+                        tokio::join!(
+                            app.relay_callers.revoke_outdated(&upstream),
+                            app.relay_applications.revoke_outdated(&upstream),
+                        );
+                    })));
+                }
             }
         }
     }
 }
 
-fn is_same(current: &KnownCaller, previous: &KnownCaller) -> bool {
-    current.token == previous.token && current.identity.grants == previous.identity.grants
-}
-
 /// Reads what the records say about a caller.
 fn read(view: &StateView, key: &str) -> Option<KnownCaller> {
     let mut token = None;
+    let mut secret_version = 0;
     let mut creator = Creator::default();
     let grants = if key == ANONYMOUS_POLICY {
         view.record(&policy_record(key))?;
         creator.policies = vec![key.to_owned()];
         grants_of(view, &creator.policies)
     } else if let Some(id) = key.strip_prefix(applications::RECORD_PREFIX) {
-        let Application { policies, role, .. } = applications::find(view, id)?;
+        let application = applications::find(view, id)?;
+        secret_version = application.secret_version();
+        let Application { policies, role, .. } = application;
         creator.policies = policies;
         match creator.policies.is_empty() {
             true => role.grants(),
@@ -230,6 +239,8 @@ fn read(view: &StateView, key: &str) -> Option<KnownCaller> {
             accessor: key.to_owned(),
             creator,
             grants: Arc::new(grants),
+            expires: token.as_ref().and_then(|token| token.expires),
+            secret_version,
             ..Identity::default()
         }),
         token,

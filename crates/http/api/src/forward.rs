@@ -12,15 +12,15 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 
 use crate::app::App;
-use crate::auth::{NOMAD_TOKEN, presented_token};
+use crate::auth::{CLIENT_TOKEN, NOMAD_TOKEN, presented_token};
 use crate::caller::Caller;
 use crate::error::ApiError;
+use crate::peer_address::PeerAddress;
 use crate::request_body::read_body;
 use crate::sequence_header::SEQUENCE_HEADER;
 use crate::upstream::{ForwardRequest, ForwardResponse, Upstream};
 
-/// The forwarded request headers. A client's token is forwarded if it is not the relay's own, so that the server decides
-/// what the client may do.
+/// The request headers that are forwarded unchanged.
 const REQUEST_HEADERS: [HeaderName; 3] =
     [header::CONTENT_TYPE, header::ACCEPT, header::IF_NONE_MATCH];
 
@@ -66,15 +66,15 @@ pub(crate) async fn forward_streaming(
 /// numbers.
 pub(crate) async fn forward_numbered(
     upstream: &Arc<dyn Upstream>,
-    headers: &HeaderMap,
+    parts: &Parts,
     body: Body,
 ) -> Result<Response, ApiError> {
-    let mut forwarded = HeaderMap::new();
+    let mut forwarded = client_headers(parts);
     for name in [
         header::CONTENT_TYPE,
         HeaderName::from_static(SEQUENCE_HEADER),
     ] {
-        if let Some(value) = headers.get(&name) {
+        if let Some(value) = parts.headers.get(&name) {
             forwarded.insert(name, value.clone());
         }
     }
@@ -84,15 +84,35 @@ pub(crate) async fn forward_numbered(
     Ok(response(forwarded))
 }
 
-fn forward_request(parts: Parts, body: Bytes) -> ForwardRequest {
+/// The headers that name the client, so that the server decides what it may do.
+fn client_headers(parts: &Parts) -> HeaderMap {
     let mut headers = HeaderMap::new();
-    let caller = parts.extensions.get::<Caller>();
-    if caller.is_some_and(|caller| !caller.identity().accessor.is_empty())
-        && let Some(token) = presented_token(&parts.headers)
-        && let Ok(token) = HeaderValue::from_bytes(token)
+    if let Some(PeerAddress(address)) = parts.extensions.get()
+        && let Ok(address) = HeaderValue::try_from(address.to_string())
     {
-        headers.insert(NOMAD_TOKEN, token);
+        headers.insert("x-forwarded-for", address);
     }
+    let presented = presented_token(&parts.headers).map(HeaderValue::from_bytes);
+    let (Some(caller), Some(Ok(token))) = (parts.extensions.get::<Caller>(), presented) else {
+        return headers;
+    };
+    let (name, mut token) = match caller.is_revocable() {
+        true => (NOMAD_TOKEN, token),
+        // The client can be another relay, which has passed on the token of its client.
+        false => (
+            CLIENT_TOKEN,
+            parts.headers.get(CLIENT_TOKEN).cloned().unwrap_or(token),
+        ),
+    };
+    token.set_sensitive(true);
+    headers.insert(name, token);
+    // The server applies the permissions of the token.
+    caller.will_apply();
+    headers
+}
+
+fn forward_request(parts: Parts, body: Bytes) -> ForwardRequest {
+    let mut headers = client_headers(&parts);
     for name in REQUEST_HEADERS {
         for value in parts.headers.get_all(&name) {
             headers.append(name.clone(), value.clone());

@@ -57,6 +57,7 @@ pub(crate) async fn listen(
     let body = read_body(&app, body, app.config.publish.body_bytes).await?;
     if body.trim_ascii().is_empty() {
         // glusterfs: peer_eventsapi.py node_webhook_test
+        caller.will_apply();
         return Ok(json_response(&json!({ "Test": true })));
     }
     let (event, node_id) = GlusterEvent::from_message(&body).map_err(|error| {

@@ -13,6 +13,7 @@ use tidings_timeline::{CommandGroup, Outcome, RecordChange, Rejection, StateView
 use tracing::info;
 
 use crate::app::{App, ServerApp};
+use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::freshness::{read_latest_state, read_state};
 use crate::propose::propose;
@@ -38,7 +39,11 @@ pub(crate) async fn get(app: ServerApp, RawQuery(query): RawQuery) -> Result<Res
 }
 
 /// `PUT /v1/gluster/settings`.
-pub(crate) async fn put(app: ServerApp, request: Request) -> Result<Response, ApiError> {
+pub(crate) async fn put(
+    app: ServerApp,
+    caller: Caller,
+    request: Request,
+) -> Result<Response, ApiError> {
     let body = read_body(&app, request.into_body(), app.config.publish.body_bytes).await?;
     let invalid = |message| ApiError::bad_request("gluster_settings_invalid", message);
     let change: SettingsChange =
@@ -50,7 +55,7 @@ pub(crate) async fn put(app: ServerApp, request: Request) -> Result<Response, Ap
         let after = after.map_err(|error| invalid(error.to_string()))?;
         if after == before || write(&app, version, &after).await? {
             // Also if nothing changed: this may be a retry after the events of the first attempt were lost.
-            publish_change(&app, &change, &after).await?;
+            publish_change(&app, &caller, &change, &after).await?;
             info!(?change, "changed the settings for GlusterFS events");
             return respond(&after);
         }
@@ -105,6 +110,7 @@ async fn write(app: &App, version: u64, settings: &Settings) -> Result<bool, Api
 /// Publishes which GlusterFS events the timeline lacks from now on, or receives again.
 async fn publish_change(
     app: &App,
+    caller: &Caller,
     change: &SettingsChange,
     settings: &Settings,
 ) -> Result<(), ApiError> {
@@ -139,7 +145,7 @@ async fn publish_change(
         return Ok(());
     }
     let mut group = CommandGroup::new();
-    group.publish(&events, &mut app.stamper(), &app.config.limits)?;
+    group.publish(&events, &mut app.stamper_for(caller), &app.config.limits)?;
     match propose(app, group).await?.pop() {
         Some(CommandResult::Applied(Outcome::Rejected(rejection))) => Err((*rejection).into()),
         _ => Ok(()),

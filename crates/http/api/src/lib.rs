@@ -13,7 +13,8 @@
 //! /v1/snapshot                      snapshot           Timeline
 //! /v1/catalog                       catalog            Timeline
 //! /v1/webhooks, /v1/deliveries      webhooks           Timeline
-//! /v1/servers                       servers            Timeline
+//! /v1/servers, /v1/addresses        servers            Timeline
+//! /v1/audit/denied                  audit_log          Timeline
 //! /v1/tokens                        tokens             Timeline
 //! /v1/policies, /v1/issuers         policies, issuers  Timeline
 //! /v1/apps                          applications       Timeline
@@ -106,6 +107,7 @@ mod wrong_tokens;
 
 pub use app::ApiShared;
 pub use backend::Backend;
+pub use caller::{RESERVED_TOPIC_CODE, reserved_topic_reason};
 pub use config::{ApiConfig, ClientShare, HttpConfig, PublishConfig, StateConfig, StreamConfig};
 pub use cors::{Origin, OriginError};
 pub use gluster_event::gluster_event;
@@ -114,7 +116,7 @@ pub use openapi::openapi;
 pub use payload_validation::{
     INVALID_PAYLOAD_CODE, payload_validators, refresh_payload_validators,
 };
-pub use pool::{FireFailure, Pool, PoolEvent, PoolMember};
+pub use pool::{FireFailure, Pool, PoolEvent, PoolMember, RecordEvent};
 pub use server::ApiServer;
 pub use status_source::{Metric, MetricFamily, StatusSource};
 pub use timeline::{

@@ -6,17 +6,23 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use serde_json::Value;
 use thiserror::Error;
+use tidings_event::NewEvent;
 use tokio::sync::watch;
 
 use crate::status_source::Metric;
 
+/// Publishes a user event, in the form that it has on the timeline.
+pub type RecordEvent = Box<dyn FnOnce(NewEvent<'static>) -> BoxFuture<'static, ()> + Send>;
+
 /// The Serf pool: sends user events to all members and receives theirs. It works without the timeline.
 pub trait Pool: Send + Sync + 'static {
-    /// Sends a user event to all members. Completes when the event is on its way.
+    /// Sends a user event to all members. Completes when the event is on its way. If there is a `record`, it completes
+    /// before any member receives the event.
     fn fire(
         &self,
         name: String,
         payload: Bytes,
+        record: Option<RecordEvent>,
     ) -> BoxFuture<'static, Result<PoolEvent, FireFailure>>;
 
     /// The latest user events that this agent has received, the oldest first.

@@ -4,13 +4,14 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use futures_util::stream::{self, StreamExt as _};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::applications::{POLICIES_PARAMETER, RECORD_PREFIX, Role, TokenCheck};
 use crate::auth::{AppToken, Denied};
 use crate::caller::Identity;
 use crate::error::ApiError;
-use crate::relay_callers::request_check;
+use crate::relay_callers::{CONCURRENT_CHECKS_MAX, request_check};
 use crate::upstream::{Upstream, UpstreamFailure};
 
 /// What servers have said about applications, by their IDs. Each request is checked, so this only connects an
@@ -40,39 +41,38 @@ impl RelayApplications {
         }
     }
 
-    /// Ends the streams of applications that were removed or have other permissions now.
+    /// Ends the requests of applications that were removed, or have another secret or other permissions now.
     pub(crate) async fn revoke_outdated(&self, upstream: &Arc<dyn Upstream>) {
         let in_use: Vec<String> = {
             let mut known = self.lock();
             known.retain(|_, identity| Arc::strong_count(identity) > 1);
             known.keys().cloned().collect()
         };
-        for id in in_use {
-            match check(&**upstream, &id, Bytes::new()).await {
-                Ok(TokenCheck::Permitted(caller)) => {
-                    self.update(&id, caller.into_identity());
-                }
-                Ok(TokenCheck::Removed) => {
-                    if let Some(identity) = self.lock().remove(&id) {
-                        identity.revoked.begin();
+        let checks =
+            stream::iter(in_use).for_each_concurrent(CONCURRENT_CHECKS_MAX, |id| async move {
+                match check(&**upstream, &id, Bytes::new()).await {
+                    Ok(TokenCheck::Permitted(caller)) => {
+                        self.update(&id, caller.into_identity());
                     }
+                    Ok(TokenCheck::Removed) => {
+                        if let Some(identity) = self.lock().remove(&id) {
+                            identity.revoked.begin();
+                        }
+                    }
+                    // A server of an earlier version cannot say it. Without a server, the streams wait for one anyway.
+                    _ => {}
                 }
-                // A server of an earlier version cannot say it. Without a server, the streams wait for one anyway.
-                _ => {}
-            }
-        }
+            });
+        checks.await;
     }
 
-    /// Returns the identity that the application's streams have, unless its permissions have changed.
+    /// Returns the identity that the application's streams have, unless its access has changed.
     fn update(&self, id: &str, current: Identity) -> Arc<Identity> {
         let mut known = self.lock();
+        let mut current = Arc::new(current);
         if let Some(previous) = known.get(id) {
-            if previous.grants == current.grants {
-                return Arc::clone(previous);
-            }
-            previous.revoked.begin();
+            current = previous.update(current);
         }
-        let current = Arc::new(current);
         known.insert(id.to_owned(), Arc::clone(&current));
         current
     }

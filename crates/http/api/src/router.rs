@@ -8,14 +8,17 @@ use axum::response::{IntoResponse, Response};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use percent_encoding::percent_decode_str;
-use tidings_access::Grants;
+use tidings_access::{Grants, Level, Right, Token};
 use tokio::time::sleep;
 use tracing::debug;
 
 use crate::app::App;
 use crate::applications;
-use crate::audit_log::Act;
-use crate::auth::{Action, AppRejection, AppToken, Denied, Requirement, presented_token};
+use crate::audit_log::{Act, AuditDetails};
+use crate::auth::{
+    Action, AppRejection, AppToken, Denied, Requirement, check_has_state, depends_on_state,
+    presented_token, until_revoked,
+};
 use crate::backend::Backend;
 use crate::caller::{Caller, Identity};
 use crate::callers::identify;
@@ -41,10 +44,7 @@ fn add_routes(app: &Arc<App>, mut router: Router<Arc<App>>) -> Router {
     let gate = Gate {
         app: Arc::clone(app),
         table: table.into(),
-        unlimited: Arc::new(Identity {
-            grants: Arc::new(Grants::unlimited()),
-            ..Identity::default()
-        }),
+        unlimited: Arc::new(Identity::unlimited()),
     };
     router
         .fallback(|| async { not_found() })
@@ -105,37 +105,45 @@ pub(crate) fn reject_connection<B>(
 impl Gate {
     /// Passes an authorized request to its handler, or, on a relay, to a server.
     async fn respond(&self, path: &str, request: Request, next: Next) -> Response {
+        let app = &*self.app;
         let act = self.audited_act(path, &request);
         let request = match self.check(path, request).await {
             Ok(request) => request,
             Err(response) => {
-                if let Some(act) = act {
+                // After a server error, the caller is unknown and nothing was decided.
+                if let Some(act) = act.filter(|_| response.status().is_client_error()) {
                     let accessor = response.extensions().get::<DeniedAccessor>();
                     let accessor = accessor.map_or(String::new(), |it| it.0.clone());
-                    self.record(act, &accessor, response.status()).await;
+                    let result = (response.status(), None);
+                    (app.audit_log.record(app, act, accessor, false, result)).await;
                 }
                 return *response;
             }
         };
-        let caller = request.extensions().get::<Caller>().cloned();
-        let response = self.execute(path, request, next).await;
-        if let Some(act) = act {
-            let accessor = caller.as_ref().map(|caller| &*caller.identity().accessor);
-            self.record(act, accessor.unwrap_or_default(), response.status())
-                .await;
+        let Some(caller) = request.extensions().get::<Caller>().cloned() else {
+            return error_response(path, request.headers(), ApiError::permission_denied());
+        };
+        // The form of an error depends on the headers only for event streams.
+        let headers = match path == NOMAD_STREAM_PATH && caller.is_revocable() {
+            true => request.headers().clone(),
+            false => HeaderMap::new(),
+        };
+        let execute = |request| self.execute(path, request, next);
+        let executed = until_revoked(&caller, request, execute).await;
+        let mut response = executed.unwrap_or_else(|error| error_response(path, &headers, error));
+        let status = response.status();
+        // The server records what a relay forwards.
+        if let Some(act) = act.filter(|_| matches!(app.backend, Backend::Server(_))) {
+            let accessor = caller.identity().accessor.clone();
+            let result = (status, response.extensions_mut().remove::<AuditDetails>());
+            app.audit_log.record(app, act, accessor, true, result).await;
         }
         // Fails closed: a handler that has not limited the events to those of the caller sends nothing.
-        let status = response.status();
         let is_error = status.is_client_error() || status.is_server_error();
-        if !is_error && caller.is_none_or(|caller| caller.must_withhold()) {
-            return error_response(path, &HeaderMap::new(), ApiError::permission_denied());
+        if !is_error && caller.must_withhold() {
+            return error_response(path, &headers, ApiError::permission_denied());
         }
         response
-    }
-
-    async fn record(&self, act: Act, accessor: &str, status: StatusCode) {
-        let audit_log = &self.app.audit_log;
-        audit_log.record(&self.app, act, accessor, status).await;
     }
 
     async fn execute(&self, path: &str, request: Request, next: Next) -> Response {
@@ -150,10 +158,10 @@ impl Gate {
     }
 
     /// What the audit log records about the request; `None` if it records nothing. A server without a token cannot
-    /// tell its callers apart, and a relay leaves it to the server.
+    /// tell its callers apart.
     fn audited_act(&self, path: &str, request: &Request) -> Option<Act> {
         let app = &self.app;
-        if !app.authorizer.requires_token() || matches!(app.backend, Backend::Relay(_)) {
+        if !app.authorizer.requires_token() && matches!(app.backend, Backend::Server(_)) {
             return None;
         }
         let mut routes = self.table.iter();
@@ -217,10 +225,13 @@ impl Gate {
             return Err(Box::new(method_not_allowed(path, &declared)));
         }
         let (mut parts, mut body) = request.into_parts();
-        match self.authorize(action, &parts, &mut body).await {
+        match self
+            .authorize_or_confirm_denial(action, &parts, &mut body)
+            .await
+        {
             Ok(caller) => {
-                // A supervisor would restart an agent whose health check fails.
-                let is_limited = action != Some(Action::ReadHealth);
+                // A supervisor would restart an agent whose health check fails, and a relay would miss revocations.
+                let is_limited = !matches!(action, Some(Action::ReadHealth | Action::CheckTokens));
                 let limited = match is_limited {
                     true => self.limit_rate(&caller, &parts, body),
                     false => Ok(body),
@@ -239,6 +250,7 @@ impl Gate {
                 debug!(code = %error.code, accessor, path, "denied a request");
                 let peer = parts.extensions.get::<PeerAddress>();
                 if accessor.is_empty()
+                    && error.status == StatusCode::FORBIDDEN
                     && presented_token(&parts.headers).is_some()
                     && let Some(peer) = peer
                 {
@@ -262,6 +274,38 @@ impl Gate {
         Ok(limits.measure(limited, http, body))
     }
 
+    /// Authorizes a request. A server denies it only if its tokens and policies are current.
+    async fn authorize_or_confirm_denial(
+        &self,
+        action: Option<Action>,
+        parts: &Parts,
+        body: &mut Body,
+    ) -> Result<Caller, Denial> {
+        let timeline = match &self.app.backend {
+            Backend::Server(timeline) if self.app.authorizer.requires_token() => Some(&**timeline),
+            _ => None,
+        };
+        let presented = presented_token(&parts.headers);
+        let mut checked = timeline
+            .filter(|_| presented.is_some_and(depends_on_state))
+            .map(|timeline| (timeline, timeline.state().records_version()));
+        loop {
+            let denial = match self.authorize(action, parts, body).await {
+                Err(denial) if denial.error.status == StatusCode::FORBIDDEN => denial,
+                decided => return decided,
+            };
+            if let (Some(timeline), None) = (timeline, presented) {
+                check_has_state(timeline)?;
+            }
+            let Some((timeline, version)) = checked.take() else {
+                return Err(denial);
+            };
+            if !self.app.denial_check.is_outdated(timeline, version).await? {
+                return Err(denial);
+            }
+        }
+    }
+
     /// Finds out who sends the request, and whether it may do the action.
     async fn authorize(
         &self,
@@ -270,7 +314,10 @@ impl Gate {
         body: &mut Body,
     ) -> Result<Caller, Denial> {
         let identity = match self.app.authorizer.authorize(action, parts) {
-            Ok(()) => return Ok(Caller::new(Arc::clone(&self.unlimited), false)),
+            Ok(()) => match self.identify_at_unguarded_relay(action, parts).await? {
+                Some(identity) => identity,
+                None => return Ok(Caller::new(Arc::clone(&self.unlimited), false)),
+            },
             Err(Denied::NoToken) => self.anonymous().ok_or(Denied::NoToken)?,
             Err(Denied::WrongToken) => {
                 let presented = presented_token(&parts.headers).ok_or(Denied::NoToken)?;
@@ -283,6 +330,11 @@ impl Gate {
             }
             Err(denied) => return Err(denied.into()),
         };
+        if identity.grants.has_right(Right::Agents, Level::Write)
+            && self.app.authorizer.has_own_client_token(&parts.headers)
+        {
+            return Ok(Caller::new(Arc::clone(&self.unlimited), false));
+        }
         let requirement = action.ok_or(Denied::Undeclared)?.requirement();
         match is_met(requirement, &identity.grants) {
             true => Ok(Caller::new(
@@ -304,6 +356,29 @@ impl Gate {
                 found.ok_or_else(ApiError::permission_denied)
             }
             Backend::Relay(upstream) => self.app.relay_callers.find(upstream, presented).await,
+        }
+    }
+
+    /// Finds the owner of a stored token at a relay that requires none, so that the token has the same effect as at a
+    /// server. `None` if the request has no such token, or no server can check it: the client could have left it out.
+    async fn identify_at_unguarded_relay(
+        &self,
+        action: Option<Action>,
+        parts: &Parts,
+    ) -> Result<Option<Arc<Identity>>, ApiError> {
+        let Backend::Relay(upstream) = &self.app.backend else {
+            return Ok(None);
+        };
+        let applies = !self.app.authorizer.requires_token()
+            && !matches!(action, Some(Action::ReadHealth | Action::ReadPage));
+        let presented = presented_token(&parts.headers);
+        let Some(presented) = presented.filter(|it| applies && Token::accessor_of(it).is_some())
+        else {
+            return Ok(None);
+        };
+        match self.app.relay_callers.find(upstream, presented).await {
+            Err(error) if error.status == StatusCode::FORBIDDEN => Err(error),
+            found => Ok(found.ok()),
         }
     }
 

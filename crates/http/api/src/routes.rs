@@ -6,6 +6,7 @@ use axum::routing::{MethodRouter, delete, get, post, put};
 use http::{HeaderMap, Method, Uri};
 
 use crate::app::App;
+use crate::audit_log::{self, DENIED_PATH};
 use crate::auth::Action;
 use crate::{
     applications, catalog, digests, gluster_rest, gluster_settings, history, history_chain,
@@ -129,8 +130,11 @@ pub(crate) fn table() -> Vec<Route> {
             Action::ChangeCatalog,
             || delete(catalog::delete),
         ),
-        route(Method::GET, "/v1/servers", Action::ReadOwn, || {
+        route(Method::GET, "/v1/servers", Action::ReadServers, || {
             get(servers::list)
+        }),
+        route(Method::GET, "/v1/addresses", Action::ReadOwn, || {
+            get(servers::addresses)
         }),
         route(
             Method::POST,
@@ -177,6 +181,9 @@ pub(crate) fn table() -> Vec<Route> {
             Action::ChangeAccess,
             || delete(tokens::revoke),
         ),
+        route(Method::POST, DENIED_PATH, Action::CheckTokens, || {
+            post(audit_log::record_denied)
+        }),
         route(Method::GET, "/v1/policies", Action::ReadAccess, || {
             get(policies::list)
         }),

@@ -25,6 +25,13 @@ pub(crate) async fn list(app: ServerApp) -> Response {
     json_response(&json!({ "Servers": describe(&servers), "Leader": leader }))
 }
 
+/// `GET /v1/addresses`: what every client needs to fail over.
+pub(crate) async fn addresses(app: ServerApp) -> Response {
+    let servers = app.timeline.status().servers.into_iter();
+    let servers: Value = servers.map(|it| json!({ "Http": it.http })).collect();
+    json_response(&json!({ "Servers": servers }))
+}
+
 /// The servers as JSON. IDs are strings, because many JSON parsers lose precision of 64-bit integers.
 pub(crate) fn describe(servers: &[ServerStatus]) -> Value {
     let describe = |server: &ServerStatus| {

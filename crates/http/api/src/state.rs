@@ -12,7 +12,8 @@ use serde_json::json;
 use serde_json::value::RawValue;
 use tidings_access::{Grants, Permission};
 use tidings_event::{
-    DEFAULT_NAMESPACE, EventError, Expression, FrameView, Index, NewEvent, push_json_string,
+    DEFAULT_NAMESPACE, EventError, Expression, Filter, FrameView, Index, NamespaceSet, NewEvent,
+    TopicSet, push_json_string,
 };
 use tidings_timeline::{CommandGroup, Entry, EntryChange, EntryName, Outcome, StateView};
 
@@ -177,12 +178,17 @@ pub(crate) async fn get(
     };
     let blocking = BlockingQuery::parse(&app, &query)?;
     Freshness::parse(&query)?.wait(&app).await?;
-    let view = blocking
-        .wait(&app, |view| match find(view) {
+    let view = if grants.is_unlimited() || find(&app.state()).is_some() {
+        let index_of = |view: &StateView| match find(view) {
             Some(entry) => entry.modify_index,
-            None => view.topic_index(&topic),
-        })
-        .await;
+            None => topic_index(view, &topic, grants),
+        };
+        blocking.wait(&app, index_of).await
+    } else {
+        let filter = visible_events(&caller, &topic, namespace);
+        let is_selected = |changed: &str| changed == key;
+        blocking.wait_for_visible(&app, filter, is_selected).await
+    };
     let mut response = match find(&view) {
         Some(entry) => {
             let mut body = BytesMut::new();
@@ -201,7 +207,8 @@ pub(crate) async fn get(
                     excerpt(namespace)
                 ),
             );
-            with_index_headers(&app, error.into_response(), &view, view.topic_index(&topic))
+            let index = topic_index(&view, &topic, grants);
+            with_index_headers(&app, error.into_response(), &view, index)
         }
     };
     set_no_store(response.headers_mut());
@@ -255,7 +262,13 @@ pub(crate) async fn list(
         scan_max: app.config.state.scan_entries_max.max(1),
     };
     freshness.wait(&app).await?;
-    let view = blocking.wait(&app, |view| view.topic_index(&topic)).await;
+    let view = if caller.grants().is_unlimited() {
+        blocking.wait(&app, |view| view.topic_index(&topic)).await
+    } else {
+        let filter = visible_events(&caller, &topic, namespace);
+        let is_selected = |key: &str| key.starts_with(&*page.names.prefix);
+        blocking.wait_for_visible(&app, filter, is_selected).await
+    };
     // Filtering many entries takes long enough to delay other requests.
     let (body, next) = {
         let view = Arc::clone(&view);
@@ -267,7 +280,7 @@ pub(crate) async fn list(
         &app,
         json_text_response(body),
         &view,
-        view.topic_index(&topic),
+        topic_index(&view, &topic, caller.grants()),
     );
     let headers = response.headers_mut();
     set_no_store(headers);
@@ -275,6 +288,21 @@ pub(crate) async fn list(
         headers.insert("x-nomad-nexttoken", next);
     }
     Ok(response)
+}
+
+/// The index with which the caller can wait for the next change of a topic. That of the topic's last change could belong
+/// to an entry that the caller may not see. Every caller may know the newest index.
+fn topic_index(view: &StateView, topic: &str, grants: &Grants) -> Index {
+    match grants.is_unlimited() {
+        true => view.topic_index(topic),
+        false => view.index,
+    }
+}
+
+/// The events of a topic and namespace that the caller may see.
+fn visible_events(caller: &Caller, topic: &str, namespace: &str) -> Filter {
+    let namespaces = NamespaceSet::parse(Some(namespace));
+    caller.limit(Filter::new(TopicSet::parse([topic]), namespaces, None))
 }
 
 /// The parameters of a list.
@@ -290,7 +318,8 @@ struct Page {
 }
 
 impl Page {
-    /// Returns the entries as a JSON array, and the first entry of the next page.
+    /// Returns the entries as a JSON array, and the first entry of the next page. Entries that the caller may not see
+    /// have no effect on either.
     fn read(self, view: &StateView) -> Result<(Bytes, Option<EntryName>), ApiError> {
         let mut body = BytesMut::from(&b"["[..]);
         let (mut shown, mut scanned) = (0, 0);
@@ -300,11 +329,17 @@ impl Page {
                 || scanned >= self.scan_max
                 || body.len() >= self.bytes_max;
             let name = self.names.check(&entry.name);
-            if is_full && (name == NameCheck::Selected || scanned >= self.scan_max) {
+            let EntryName {
+                namespace,
+                topic,
+                key,
+            } = &entry.name;
+            let is_visible = (self.grants).permits(Permission::Read, namespace, topic, key);
+            if is_visible && is_full && (name == NameCheck::Selected || scanned >= self.scan_max) {
                 body.extend_from_slice(b"]\n");
                 return Ok((body.freeze(), Some(entry.name.clone())));
             }
-            scanned += 1;
+            scanned += usize::from(is_visible);
             match name {
                 NameCheck::Selected => {}
                 NameCheck::SkipTo(next) => {
@@ -313,12 +348,7 @@ impl Page {
                 }
                 NameCheck::Done => break,
             }
-            let EntryName {
-                namespace,
-                topic,
-                key,
-            } = &entry.name;
-            if !(self.grants).permits(Permission::Read, namespace, topic, key) {
+            if !is_visible {
                 continue;
             }
             let line = entry.line();

@@ -33,6 +33,12 @@ pub(crate) async fn status(
         Backend::Server(timeline) => describe_server(&app, &**timeline).await?,
         Backend::Relay(upstream) => describe_relay(&app, &**upstream),
     };
+    if !caller.has_right(Right::Servers, Level::Read)
+        && let Some(sections) = description.as_object_mut()
+    {
+        sections.remove("Servers");
+        sections.remove("Settings");
+    }
     if let Some(pool) = &app.pool {
         description["Pool"] = pool.status_section().await;
     }

@@ -17,12 +17,15 @@ use tracing::info;
 use ulid::Ulid;
 
 use crate::app::{App, ServerApp};
+use crate::audit_log::AuditDetails;
+use crate::auth::depends_on_state;
 use crate::caller::{Caller, Identity};
 use crate::callers::identify;
 use crate::error::ApiError;
 use crate::freshness::read_latest_state;
 use crate::policies::check_policies;
 use crate::propose::change_record;
+use crate::query_parameters::QueryParameters;
 use crate::request_body::read_body;
 use crate::response::json_response;
 
@@ -31,6 +34,8 @@ const NAME_BYTES_MAX: usize = 256;
 const TOKEN_POLICIES_MAX: usize = 64;
 /// Largest token that a relay may ask about.
 const CHECKED_BYTES_MAX: usize = 16 << 10;
+/// Parameter of relays that require no token. A server that requires none either permits everything to their clients.
+pub(crate) const UNGUARDED_PARAMETER: &str = "unguarded";
 
 /// The body of `POST /v1/tokens`.
 #[derive(Deserialize)]
@@ -51,6 +56,10 @@ pub(crate) struct CheckedCaller {
     pub(crate) accessor: String,
     pub(crate) creator: Option<Creator>,
     pub(crate) grants: Grants,
+    #[serde(default)]
+    expires: Option<Timestamp>,
+    #[serde(default)]
+    secret_version: u32,
 }
 
 impl From<&Identity> for CheckedCaller {
@@ -59,6 +68,8 @@ impl From<&Identity> for CheckedCaller {
             accessor: identity.accessor.clone(),
             creator: identity.creator.clone(),
             grants: Grants::clone(&identity.grants),
+            expires: identity.expires,
+            secret_version: identity.secret_version,
         }
     }
 }
@@ -69,6 +80,8 @@ impl CheckedCaller {
             accessor: self.accessor,
             creator: self.creator,
             grants: Arc::new(self.grants),
+            expires: self.expires,
+            secret_version: self.secret_version,
             ..Identity::default()
         }
     }
@@ -145,13 +158,23 @@ pub(crate) async fn create(app: ServerApp, request: Request) -> Result<Response,
     change_record(&app, &name, Some(&record), "token_invalid").await?;
     info!(accessor = created.accessor, "created a token");
     let mut description = describe(&created.accessor, &created.token, now);
+    let audited = AuditDetails {
+        target: Some(created.accessor.clone()),
+        details: json!({
+            "Name": created.token.name,
+            "Policies": created.token.policies,
+            "Expires": created.token.expires,
+        }),
+    };
     description["Secret"] = created.secret.as_str().into();
     if !app.authorizer.requires_token() {
         description["Warning"] =
             "this server permits everything without a token: set http.token_file to limit access"
                 .into();
     }
-    Ok(json_response(&description))
+    let mut response = json_response(&description);
+    response.extensions_mut().insert(audited);
+    Ok(response)
 }
 
 /// `DELETE /v1/tokens/{accessor}`.
@@ -169,8 +192,20 @@ pub(crate) async fn revoke(
 
 /// `POST /v1/tokens/check`, for relays: the body is the token of a client. The response is `null` if it is invalid.
 pub(crate) async fn check(app: ServerApp, request: Request) -> Result<Response, ApiError> {
+    let query = QueryParameters::parse(request.uri().query());
+    if query.flag(UNGUARDED_PARAMETER) == Ok(true) && !app.authorizer.requires_token() {
+        let unlimited = CheckedCaller::from(&Identity::unlimited());
+        return Ok(json_response(&json!(unlimited)));
+    }
     let presented = read_body(&app, request.into_body(), CHECKED_BYTES_MAX).await?;
-    let identity = identify(&app, &*app.timeline, &presented).await;
+    let version = app.state().records_version();
+    let mut identity = identify(&app, &*app.timeline, &presented).await;
+    if identity.is_none()
+        && depends_on_state(&presented)
+        && (app.denial_check.is_outdated(&*app.timeline, version)).await?
+    {
+        identity = identify(&app, &*app.timeline, &presented).await;
+    }
     let checked = identity.as_deref().map(CheckedCaller::from);
     Ok(json_response(&json!(checked)))
 }

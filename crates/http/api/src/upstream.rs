@@ -95,7 +95,7 @@ pub struct FollowRequest {
     pub namespace: Option<String>,
     /// The parameter `filter` that the filter was parsed from, with the parameter `search` as a condition in it.
     pub expression: Option<String>,
-    /// Accessor ID of the subscriber's token, which limits the filter; empty if nothing does.
+    /// Identifies the permissions that limit the filter; empty if none do.
     pub caller: String,
     /// Where to begin.
     pub from: FollowStart,
@@ -141,7 +141,7 @@ pub struct ForwardRequest {
     pub method: Method,
     /// Its path and query string.
     pub target: String,
-    /// Its headers, without credentials and without those that concern one connection.
+    /// Its headers, without the relay's token and without those that concern one connection.
     pub headers: HeaderMap,
     /// Its complete body.
     pub body: Bytes,

@@ -1,6 +1,7 @@
 //! `PUT /v1/event/fire/{name}` and `GET /v1/event/list`: user events of the Serf pool, compatible with Consul.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::{Path, RawQuery, State};
@@ -11,17 +12,20 @@ use bytes::Bytes;
 use http::{HeaderValue, StatusCode};
 use serde::Serialize;
 use tidings_access::Permission;
-use tokio::time::{Instant, sleep_until};
+use tidings_timeline::CommandGroup;
+use tokio::time::{Instant, sleep_until, timeout};
+use tracing::warn;
 
 use crate::app::App;
 use crate::blocking_query::BlockingQuery;
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::metrics::GaugeGuard;
-use crate::pool::{FireFailure, Pool, PoolEvent};
+use crate::pool::{FireFailure, Pool, PoolEvent, RecordEvent};
 use crate::query_parameters::QueryParameters;
 use crate::request_body::read_body;
 use crate::response::{json_text_response, set_no_store};
+use crate::timeline::CommandResult;
 
 const INDEX_HEADER: &str = "x-consul-index";
 
@@ -30,6 +34,9 @@ const UNSUPPORTED_FILTERS: [&str; 4] = ["node", "service", "tag", "dc"];
 
 /// Index of an empty list. Not 0, because a query with index 0 does not wait.
 const EMPTY_LIST_INDEX: u64 = 1;
+
+/// How long a user event waits for the timeline before it is sent to the pool.
+const RECORD_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Whether the caller may do this with user events of a name. The timeline records them in no namespace.
 fn may(caller: &Caller, permission: Permission, name: &str) -> bool {
@@ -93,7 +100,8 @@ pub(crate) async fn fire(
     }
     let payload = read_body(&app, body, app.config.publish.body_bytes).await?;
     let payload = Bytes::copy_from_slice(&payload);
-    let event = pool.fire(name, payload).await.map_err(|failure| {
+    let record = caller.is_revocable().then(|| record_as(&app, &caller));
+    let event = pool.fire(name, payload, record).await.map_err(|failure| {
         let (status, code) = match failure {
             FireFailure::TooLarge(_) => (StatusCode::PAYLOAD_TOO_LARGE, "event_too_large"),
             FireFailure::Left => (StatusCode::SERVICE_UNAVAILABLE, "pool_left"),
@@ -101,6 +109,29 @@ pub(crate) async fn fire(
         ApiError::new(status, code, failure.to_string())
     })?;
     respond(&ConsulEvent::from(&event))
+}
+
+/// Records a user event with the caller as its publisher, which Serf's messages cannot carry. If that fails, the servers
+/// record the event without one when they receive it. It has the same ID, so the timeline accepts it once.
+fn record_as(app: &Arc<App>, caller: &Caller) -> RecordEvent {
+    let (mut stamper, app) = (app.stamper_for(caller), Arc::clone(app));
+    Box::new(move |event| {
+        Box::pin(async move {
+            let mut group = CommandGroup::new();
+            let recording = async {
+                (group.publish(&[event], &mut stamper, &app.config.limits)).ok()?;
+                let submitted = app.backend.submit(group.complete()).await.ok()?;
+                let result = submitted.await.ok()?.pop()?;
+                matches!(result, CommandResult::Applied(_)).then_some(())
+            };
+            if timeout(RECORD_WAIT_MAX, recording).await != Ok(Some(())) {
+                warn!(
+                    publisher = stamper.publisher(),
+                    "the timeline has not accepted a user event in time, so it may record the event without its publisher"
+                );
+            }
+        })
+    })
 }
 
 /// `GET /v1/event/list`: the latest events that this agent has received.
@@ -112,6 +143,8 @@ pub(crate) async fn list(
     let pool = require_pool(&app)?;
     let query = QueryParameters::parse(query.as_deref());
     let name = query.get("name");
+    // Also if there is no event to check.
+    caller.will_apply();
     let blocking = BlockingQuery::parse(&app, &query)?;
     let deadline = Instant::now() + blocking.wait_time();
     let mut event_count = pool.event_count();

@@ -14,7 +14,7 @@ use crate::error::{ClientError, ConfigError};
 /// Timeout of the background request.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The relevant part of the response of `/v1/servers`.
+/// The relevant part of the response of `/v1/servers` or `/v1/addresses`.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Servers {
@@ -53,10 +53,13 @@ impl Client {
 }
 
 async fn list_servers(server: &ServerClient) -> Result<Vec<Url>, ClientError> {
-    let url = server.url(&["v1", "servers"], &[]);
-    let servers: Servers = server
-        .exchange_json(server.request(Method::GET, url))
-        .await?;
+    let list =
+        |path| server.exchange_json(server.request(Method::GET, server.url(&["v1", path], &[])));
+    let servers: Servers = match list("servers").await {
+        // Servers of earlier versions have only the first route, and permit it to every token.
+        Err(ClientError::Refused { status: 403, .. }) => list("addresses").await?,
+        listed => listed?,
+    };
     let has_tls = server.client().has_tls();
     Ok(usable_addresses(&servers, server.base_url(), has_tls))
 }

@@ -66,9 +66,10 @@ pub enum ConfigError {
 const HTTPS_REQUIRED: &str = "https_required";
 
 /// Codes of temporary failures: the agent is overloaded, stopping or out of space, has no leader or no server, does
-/// not know the outcome, or uses TLS while others may not do so yet. Publishing can be retried after any of them, since events have ids: the agent answers a
+/// not know the outcome, has ended a request whose token changed, or uses TLS while others may not do so yet. Publishing can be retried after any of them, since events have ids: the agent answers a
 /// recorded event as a duplicate.
-const TRANSIENT_CODES: [&str; 9] = [
+const TRANSIENT_CODES: [&str; 10] = [
+    "access_changed",
     "overloaded",
     "no_server",
     "spool_full",
@@ -331,7 +332,7 @@ impl ClientError {
             Self::Refused { status, code, .. } => {
                 self.is_transient()
                     && !matches!(status, 408 | 425 | 429)
-                    && !matches!(code.as_str(), "overloaded" | "disk_full")
+                    && !matches!(code.as_str(), "overloaded" | "disk_full" | "access_changed")
             }
             Self::NoServer { .. } | Self::GaveUp { .. } => false,
             error => error.is_transient(),

@@ -335,3 +335,35 @@ async fn discovered_server_replaces_the_configured_one() {
     assert_eq!(frames(&mut stream, 2).await.0, [5, 6]);
     assert_eq!(one.requests()[1], "GET /v1/servers");
 }
+
+#[tokio::test]
+async fn client_that_may_not_list_servers_discovers_their_addresses() {
+    let two = ScriptedAgent::start(vec![stream_of("A", vec![frame(6)])]).await;
+    let list = format!(r#"{{"Servers":[{{"Http":"{}"}}]}}"#, two.address);
+    let (listed, was_listed) = tokio::sync::oneshot::channel();
+    let one = ScriptedAgent::start(vec![
+        scene(|mut exchange: Exchange| async move {
+            exchange.open_with("X-Tidings-Timeline: A\r\n").await;
+            exchange.chunk(&frame(5)).await;
+            let _ = was_listed.await;
+        }),
+        scene(|mut exchange: Exchange| async move {
+            let denied = json("403 Forbidden", "", "{}");
+            exchange.write(denied.as_bytes()).await;
+        }),
+        scene(move |mut exchange: Exchange| async move {
+            exchange.write(json("200 OK", "", &list).as_bytes()).await;
+            exchange.hang().await;
+            let _ = listed.send(());
+        }),
+    ])
+    .await;
+    let client = Client::new(ClientConfig {
+        learn_servers_every: Some(Duration::from_secs(60)),
+        ..config_of(&[&one.address])
+    })
+    .unwrap();
+    let mut stream = client.stream(from(From::Index(Index(5))));
+    assert_eq!(frames(&mut stream, 2).await.0, [5, 6]);
+    assert_eq!(one.requests()[2], "GET /v1/addresses");
+}

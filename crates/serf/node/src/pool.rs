@@ -11,7 +11,7 @@ use tidings_gossip::serf::{
     EventError, QueryError, QueryParams, ReceivedQuery, RespondError, SerfCounters, SerfMember,
 };
 use tidings_gossip::swim;
-use tidings_gossip::wire::serf::{Coordinate, LamportTime, Tags, TagsError};
+use tidings_gossip::wire::serf::{Coordinate, LamportTime, Tags, TagsError, UserEvent};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tracing::warn;
@@ -232,6 +232,15 @@ pub(crate) enum Request {
         coalesce: bool,
         result: oneshot::Sender<Result<LamportTime, EventError>>,
     },
+    PrepareEvent {
+        name: Name,
+        payload: Bytes,
+        result: oneshot::Sender<Result<UserEvent, EventError>>,
+    },
+    SendPreparedEvent {
+        event: UserEvent,
+        result: oneshot::Sender<()>,
+    },
     Query {
         params: QueryParams,
         result: oneshot::Sender<Result<QueryReplies, QueryError>>,
@@ -444,6 +453,34 @@ impl Pool {
             result,
         })
         .await
+    }
+
+    /// Gives a user event that is not coalesced its Lamport time, and with it its identity, without sending it.
+    ///
+    /// # Errors
+    ///
+    /// The node has stopped. The inner error: the event is too long.
+    pub async fn prepare_event(
+        &self,
+        name: Name,
+        payload: Bytes,
+    ) -> Result<Result<UserEvent, EventError>, PoolStopped> {
+        self.request(|result| Request::PrepareEvent {
+            name,
+            payload,
+            result,
+        })
+        .await
+    }
+
+    /// Sends the result of [`prepare_event`](Pool::prepare_event) to all members.
+    ///
+    /// # Errors
+    ///
+    /// The node has stopped.
+    pub async fn send_prepared_event(&self, event: UserEvent) -> Result<(), PoolStopped> {
+        self.request(|result| Request::SendPreparedEvent { event, result })
+            .await
     }
 
     /// Sends a query, and returns the replies as they arrive.

@@ -65,6 +65,18 @@ impl Node {
                 let sent = sent.map(|outputs| self.execute(outputs));
                 let _ = result.send(sent.map(|()| ltime));
             }
+            Request::PrepareEvent {
+                name,
+                payload,
+                result,
+            } => {
+                let _ = result.send(self.machine.prepare_event(name, payload, false));
+            }
+            Request::SendPreparedEvent { event, result } => {
+                let outputs = self.machine.send_prepared_event(event);
+                self.execute(outputs);
+                let _ = result.send(());
+            }
             Request::Query { params, result } => {
                 let sent = self.machine.send_query(self.now(), &params);
                 let _ = result.send(sent.map(|sent| self.on_query_sent(sent)));

@@ -1,11 +1,14 @@
 use std::borrow::Cow;
 
+use serde_json::value::RawValue;
 use tidings_event::{EventError, Limits, NewEvent, Timestamp};
+use tidings_gossip::wire::serf::UserEvent;
 use tidings_timeline::{CommandGroup, EntryChange, Stamper};
 
 use crate::event_format::{
     MEMBER_TOPIC, SOURCE, USER_EVENT_TOPIC, USER_EVENT_TYPE, event_key, to_json, user_event_payload,
 };
+use crate::event_id::EventId;
 use crate::member::MemberEvent;
 use crate::recorder::{Proposal, ProposedChange};
 
@@ -22,25 +25,12 @@ pub fn push_command(
     limits: &Limits,
     group: &mut CommandGroup,
 ) -> Result<(), EventError> {
-    let event = |topic, r#type, key, namespace, id, payload| NewEvent {
-        topic: Cow::Borrowed(topic),
-        r#type: Cow::Borrowed(r#type),
-        key,
-        namespace: Cow::Borrowed(namespace),
-        filter_keys: None,
-        id,
-        time: Some(time),
-        node: None,
-        source: Some(Cow::Borrowed(SOURCE)),
-        report_key: None,
-        payload,
-    };
     match &proposal.change {
         ProposedChange::Event(id, user_event) => {
-            let key = Cow::Owned(event_key(&user_event.name));
-            let id = Some(Cow::Owned(id.to_string()));
-            let payload = Cow::Owned(user_event_payload(user_event));
-            let event = event(USER_EVENT_TOPIC, USER_EVENT_TYPE, key, "", id, payload);
+            let event = NewEvent {
+                time: Some(time),
+                ..timeline_event(*id, user_event)
+            };
             group.publish(&[event], stamper, limits)
         }
         ProposedChange::Member {
@@ -48,9 +38,15 @@ pub fn push_command(
             member,
             cas,
         } => {
-            let key = Cow::Borrowed(member.name.as_str());
-            let payload = Cow::Owned(to_json(member));
-            let event = event(MEMBER_TOPIC, what.as_str(), key, "", None, payload);
+            let event = NewEvent {
+                time: Some(time),
+                ..pool_event(
+                    MEMBER_TOPIC,
+                    what.as_str(),
+                    member.name.clone(),
+                    to_json(member),
+                )
+            };
             let change = EntryChange {
                 cas: Some(*cas),
                 event: &event,
@@ -60,5 +56,35 @@ pub fn push_command(
                 _ => group.put_entry(change, stamper, limits),
             }
         }
+    }
+}
+
+/// A user event as the timeline records it, without a time.
+pub fn timeline_event(id: EventId, event: &UserEvent) -> NewEvent<'static> {
+    let (key, payload) = (event_key(&event.name), user_event_payload(event));
+    NewEvent {
+        id: Some(Cow::Owned(id.to_string())),
+        ..pool_event(USER_EVENT_TOPIC, USER_EVENT_TYPE, key, payload)
+    }
+}
+
+fn pool_event<'a>(
+    topic: &'a str,
+    r#type: &'a str,
+    key: String,
+    payload: Box<RawValue>,
+) -> NewEvent<'a> {
+    NewEvent {
+        topic: Cow::Borrowed(topic),
+        r#type: Cow::Borrowed(r#type),
+        key: Cow::Owned(key),
+        namespace: Cow::Borrowed(""),
+        filter_keys: None,
+        id: None,
+        time: None,
+        node: None,
+        source: Some(Cow::Borrowed(SOURCE)),
+        report_key: None,
+        payload: Cow::Owned(payload),
     }
 }

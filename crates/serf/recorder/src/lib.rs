@@ -15,7 +15,7 @@ mod recorded;
 mod recorder;
 mod task;
 
-pub use commands::push_command;
+pub use commands::{push_command, timeline_event};
 pub use event_format::{MEMBER_TOPIC, SOURCE, USER_EVENT_TOPIC, USER_EVENT_TYPE};
 pub use event_id::{EventId, InvalidEventId};
 pub use member::{Member, MemberEntry, MemberEvent};

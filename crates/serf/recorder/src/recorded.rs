@@ -13,7 +13,8 @@ pub enum RecordedChange {
     Member(String, MemberEvent),
 }
 
-/// Finds the recorded changes in lines of the timeline, each with the name of the server that recorded it.
+/// Finds the recorded changes in lines of the timeline, each with the name of the server that recorded it. The name
+/// is empty for a user event that its sender has published itself, before the pool received it.
 pub fn recorded_changes(lines: &[u8]) -> Vec<(RecordedChange, String)> {
     let lines = lines.split(|&byte| byte == b'\n');
     let frames = lines.filter_map(|line| FrameView::parse(line).ok());
@@ -29,7 +30,11 @@ pub fn recorded_changes(lines: &[u8]) -> Vec<(RecordedChange, String)> {
                     .map(|what| RecordedChange::Member(event.key().into_owned(), what)),
                 _ => None,
             };
-            changes.extend(change.map(|change| (change, event.node().into_owned())));
+            let server = match event.publisher().is_empty() {
+                true => event.node(),
+                false => "".into(),
+            };
+            changes.extend(change.map(|change| (change, server.into_owned())));
         }
     }
     changes

@@ -3,7 +3,8 @@
 use serde_json::{Value, json};
 
 use super::operation::{
-    json_response, json_response_of, operation, path_parameter, reference, with_errors,
+    json_response, json_response_of, operation, path_parameter, query_parameter, reference,
+    with_errors,
 };
 
 pub(super) fn paths() -> Value {
@@ -20,6 +21,7 @@ pub(super) fn paths() -> Value {
             "get": of_token("token", "Show a token, without its secret.", "Token"),
             "delete": of_token("revokeToken", "Revoke a token. Its streams end within a second.", "Done"),
         },
+        "/v1/audit/denied": { "post": record_denied() },
         "/v1/policies": {
             "get": operation("policies", "List the policies.", json_response(list("Policies", "PolicyName"))),
         },
@@ -68,9 +70,30 @@ fn check_token() -> Value {
         "Verify a client's token and return its permissions, or null if it is invalid. Relays use this.",
         json_response(json!({ "type": ["object", "null"] })),
     );
+    check["parameters"] = json!([query_parameter(
+        "unguarded",
+        "The relay requires no token. If this server requires none either, it permits everything.",
+        json!({ "type": "boolean", "default": false }),
+    )]);
     check["requestBody"] = json!({ "required": true,
         "content": { "text/plain": { "schema": { "type": "string", "description": "The token." } } } });
     check
+}
+
+fn record_denied() -> Value {
+    let mut record = operation(
+        "recordDenied",
+        "Add an administrative request that a relay has denied to the audit log. Relays use this.",
+        json_response_of("Done"),
+    );
+    let text = json!({ "type": "string" });
+    record["requestBody"] = json!({ "required": true, "content": { "application/json": { "schema": {
+        "type": "object", "required": ["Accessor", "Method", "Path", "Target", "Status"], "properties": {
+            "Accessor": text, "Address": { "type": ["string", "null"] }, "Method": text, "Path": text, "Target": text,
+            "Status": { "type": "integer" },
+        },
+    } } } });
+    record
 }
 
 fn of_token(id: &str, summary: &str, response: &str) -> Value {

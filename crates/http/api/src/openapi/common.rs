@@ -45,6 +45,12 @@ pub(super) fn complete(path: &str, method: &str, operation: &mut Value) {
             "There is no leader, the server is overloaded or stopping, or this relay reaches no server; see Retry-After.",
         ));
     }
+    if operation["responses"]["403"].is_object() {
+        errors.push((
+            "503",
+            "The token cannot be checked at present, or its permissions changed during the request; see Retry-After.",
+        ));
+    }
     if needs_server && method != "get" {
         errors.push((
             "504",

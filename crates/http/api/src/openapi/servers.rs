@@ -16,6 +16,13 @@ pub(super) fn paths() -> Value {
                 json_response_of("Servers"),
             ),
         },
+        "/v1/addresses": {
+            "get": operation(
+                "addresses",
+                "List the addresses at which the servers accept clients. Any valid token may ask.",
+                json_response_of("Addresses"),
+            ),
+        },
         "/v1/servers/transfer-leader": { "post": transfer_leader() },
         "/v1/servers/{name}/promote": {
             "post": change_server("promoteServer", "Give a vote to a server that has none."),
@@ -80,6 +87,9 @@ pub(super) fn schemas() -> Value {
         "Servers": { "type": "object", "required": ["Servers", "Leader"],
             "properties": { "Servers": { "type": "array", "items": reference("Server") },
                 "Leader": { "type": ["string", "null"] } } },
+        "Addresses": { "type": "object", "required": ["Servers"],
+            "properties": { "Servers": { "type": "array",
+                "items": { "type": "object", "required": ["Http"], "properties": { "Http": string() } } } } },
         "ServersChanged": { "type": "object", "required": ["Done", "Leader"],
             "properties": { "Done": { "const": true }, "Leader": { "type": ["string", "null"] } } },
     })

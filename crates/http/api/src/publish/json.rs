@@ -1,8 +1,9 @@
 use axum::body::Body;
 use tidings_event::{EventError, NewEvent};
-use tidings_timeline::{CommandGroup, SequenceNumber};
+use tidings_timeline::{CommandGroup, SequenceNumber, Stamper};
 
 use super::published::Published;
+use super::publisher::use_relayed_publisher;
 use super::transaction::push_transaction;
 use crate::app::App;
 use crate::caller::Caller;
@@ -18,10 +19,12 @@ pub(crate) async fn publish(
     body: Body,
 ) -> Result<Published, ApiError> {
     let body = read_body(app, body, app.config.publish.body_bytes).await?;
-    publish_transaction(app, caller, sequence, || {
-        NewEvent::parse_line(&body, &app.config.limits)
-    })
-    .await
+    let mut stamper = app.stamper_for(caller);
+    if sequence.is_some() {
+        use_relayed_publisher(&mut stamper, &body, caller);
+    }
+    let parse = || NewEvent::parse_line(&body, &app.config.limits);
+    publish_stamped(app, caller, sequence, stamper, parse).await
 }
 
 /// Publishes events as one transaction.
@@ -31,10 +34,20 @@ pub(crate) async fn publish_transaction<'a>(
     sequence: Option<SequenceNumber>,
     parse: impl FnOnce() -> Result<Vec<NewEvent<'a>>, EventError>,
 ) -> Result<Published, ApiError> {
+    publish_stamped(app, caller, sequence, app.stamper_for(caller), parse).await
+}
+
+async fn publish_stamped<'a>(
+    app: &App,
+    caller: &Caller,
+    sequence: Option<SequenceNumber>,
+    mut stamper: Stamper,
+    parse: impl FnOnce() -> Result<Vec<NewEvent<'a>>, EventError>,
+) -> Result<Published, ApiError> {
     let group = parse().map_err(ApiError::from).and_then(|events| {
         let mut group = CommandGroup::new();
         let validators = app.payload_validators();
-        let (stamper, limits) = (&mut app.stamper_for(caller), &app.config.limits);
+        let (stamper, limits) = (&mut stamper, &app.config.limits);
         push_transaction(
             &mut group,
             &events,

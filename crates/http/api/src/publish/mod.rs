@@ -4,13 +4,14 @@ mod cloudevents;
 mod json;
 mod ndjson;
 mod published;
+mod publisher;
 mod transaction;
 
 use std::sync::Arc;
 
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
-use http::{HeaderMap, StatusCode, header};
+use http::{HeaderMap, Method, StatusCode, header};
 use tidings_access::{Level, Right};
 
 use crate::app::App;
@@ -23,6 +24,22 @@ pub(crate) use json::publish_transaction;
 
 /// The supported media types, for error messages.
 const SUPPORTED_TYPES: &str = "application/json, application/x-ndjson, application/cloudevents+json, application/cloudevents-batch+json, or the headers of a CloudEvent in binary mode (ce-id, ce-source, ce-specversion, ce-type)";
+
+/// The media types of a stream of transactions.
+const LINE_TYPES: [&str; 3] = [
+    "application/x-ndjson",
+    "application/ndjson",
+    "application/jsonl",
+];
+
+/// Whether the request publishes a stream of transactions.
+pub(crate) fn is_line_stream(request: &Request) -> bool {
+    let headers = request.headers();
+    request.method() == Method::POST
+        && request.uri().path() == "/v1/events"
+        && media_type(headers).is_some_and(|kind| LINE_TYPES.contains(&&*kind))
+        && !cloudevents::is_binary_mode(headers)
+}
 
 /// `POST /v1/events`.
 pub(crate) async fn publish(
@@ -42,14 +59,14 @@ pub(crate) async fn publish(
     if sequence.is_some()
         && let Backend::Relay(upstream) = &app.backend
     {
-        return forward_numbered(upstream, &parts.headers, body).await;
+        return forward_numbered(upstream, &parts, body).await;
     }
     let published = match media_type(&parts.headers).as_deref() {
         _ if sequence.is_none() && cloudevents::is_binary_mode(&parts.headers) => {
             cloudevents::publish_binary(&app, &caller, &parts.headers, body).await?
         }
         Some("application/json") => json::publish(&app, &caller, sequence, body).await?,
-        Some("application/x-ndjson" | "application/ndjson" | "application/jsonl") => {
+        Some(kind) if LINE_TYPES.contains(&kind) => {
             return Ok(ndjson::publish(app, caller, &parts.headers, sequence, body).await);
         }
         _ if sequence.is_some() => {

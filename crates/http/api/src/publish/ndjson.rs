@@ -17,9 +17,10 @@ use tidings_timeline::{CommandGroup, EncodedCommands, SequenceNumber, Stamper};
 use tokio::time::{Instant, Sleep, sleep, sleep_until};
 
 use super::published::Published;
+use super::publisher::use_relayed_publisher;
 use super::transaction::push_transaction;
 use crate::app::App;
-use crate::caller::Caller;
+use crate::caller::{ACCESS_CHANGED_CODE, Caller, Revocation};
 use crate::error::ApiError;
 use crate::metrics::BufferedBytes;
 use crate::sequence_header::next_number;
@@ -70,6 +71,7 @@ pub(crate) async fn publish(
 struct LineResults {
     app: Arc<App>,
     caller: Caller,
+    revocation: Option<Box<Revocation>>,
     /// The request body; `None` once no more is read.
     incoming: Option<Body>,
     /// The beginning of an incomplete line.
@@ -135,6 +137,7 @@ impl LineResults {
         body: Body,
     ) -> LineResults {
         LineResults {
+            revocation: caller.revocation(),
             incoming: Some(body),
             partial: BytesMut::new(),
             buffered: BufferedBytes::new(&app.metrics),
@@ -177,6 +180,9 @@ impl LineResults {
 
     /// Reads from the request body. Ready if there was progress.
     fn poll_incoming(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        if self.incoming.is_some() && self.poll_revocation(cx).is_ready() {
+            return Poll::Ready(());
+        }
         let Some(incoming) = &mut self.incoming else {
             return Poll::Pending;
         };
@@ -196,6 +202,27 @@ impl LineResults {
             Poll::Ready(Some(Err(_))) => self.stop_reading(),
         }
         self.limit_partial();
+        Poll::Ready(())
+    }
+
+    /// Ready if the caller's access has changed. Further lines get its new permissions, or are not read.
+    fn poll_revocation(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        if !self.revocation.as_mut().is_some_and(|it| it.poll(cx)) {
+            return Poll::Pending;
+        }
+        match self.caller.successor() {
+            // A relay would take an error for the rejection of a transaction that it has acknowledged. Its next
+            // request gets the error, and the transaction stays in its spool.
+            _ if self.sequence.is_some() => self.stop_reading(),
+            Some(successor) => {
+                self.revocation = successor.revocation();
+                self.caller = successor;
+            }
+            None => self.reject_rest(ApiError::unavailable(
+                ACCESS_CHANGED_CODE,
+                "the token was revoked or has expired, and the stream ends here: send the remaining lines with a valid token",
+            )),
+        }
         Poll::Ready(())
     }
 
@@ -285,6 +312,9 @@ impl LineResults {
         }
         if self.group.is_empty() {
             self.group.reserve(self.group_bytes);
+        }
+        if self.sequence.is_some() {
+            use_relayed_publisher(&mut self.stamper, line, &self.caller);
         }
         let limits = &self.app.config.limits;
         let events = NewEvent::parse_line(line, limits).map_err(ApiError::from);

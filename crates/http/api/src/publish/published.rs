@@ -4,6 +4,7 @@ use http::StatusCode;
 use tidings_event::Index;
 use tidings_timeline::Outcome;
 
+use crate::caller::RESERVED_TOPIC_CODE;
 use crate::error::ApiError;
 use crate::metrics::Metrics;
 use crate::response::json_text_response;
@@ -79,6 +80,7 @@ impl Published {
 /// The status for an error code of a server.
 fn rejection_status(code: &str) -> StatusCode {
     match code {
+        "permission_denied" | RESERVED_TOPIC_CODE => StatusCode::FORBIDDEN,
         "partly_duplicate" => StatusCode::CONFLICT,
         code if code.ends_with("_too_large") => StatusCode::PAYLOAD_TOO_LARGE,
         _ => StatusCode::BAD_REQUEST,

@@ -1,11 +1,13 @@
 use std::time::Duration;
 
 use http::StatusCode;
+use sha2::{Digest as _, Sha256};
 use tidings_event::{Filter, Index, NamespaceSet};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
 use super::nomad_topics::check_nomad_topics;
 use crate::app::App;
+use crate::backend::Backend;
 use crate::caller::Caller;
 use crate::error::{ApiError, excerpt};
 use crate::filter_parameters::{compile_filter, parse_topics};
@@ -123,7 +125,7 @@ impl StreamRequest {
                 namespace: query.first("namespace").map(str::to_owned),
                 expression: text,
                 from: resume_after.map_or(from, |last| FollowStart::At(last.next())),
-                caller: caller.identity().accessor.clone(),
+                caller: permissions_key(app, caller)?,
                 or_snapshot: resume_after.is_some() && from == FollowStart::Snapshot,
                 strict,
             },
@@ -134,6 +136,18 @@ impl StreamRequest {
             },
         })
     }
+}
+
+/// The key by which a relay shares filtered frames among subscribers. An accessor ID would not do: it stays the same when
+/// the permissions change, and several JSON Web Tokens with different permissions can have one.
+fn permissions_key(app: &App, caller: &Caller) -> Result<String, ApiError> {
+    let grants = caller.grants();
+    if grants.is_unlimited() || matches!(app.backend, Backend::Server(_)) {
+        return Ok(String::new());
+    }
+    let json = serde_json::to_vec(&**grants);
+    let json = json.map_err(|error| ApiError::internal(error.to_string()))?;
+    Ok(format!("{:x}", Sha256::digest(json)))
 }
 
 /// Parses the index after which a stream resumes.

@@ -107,7 +107,9 @@ const ROUTES: &[(&str, &str, Needs)] = &[
         "/v1/catalog/{topic}/{type}",
         Right("Catalog", "write"),
     ),
-    ("get", "/v1/servers", AnyToken),
+    ("get", "/v1/servers", Right("Servers", "read")),
+    ("get", "/v1/addresses", AnyToken),
+    ("post", "/v1/audit/denied", Right("Agents", "write")),
     (
         "post",
         "/v1/servers/transfer-leader",
@@ -395,6 +397,130 @@ async fn teams_see_and_change_only_their_own_events() {
             403,
             "{target}"
         );
+    }
+}
+
+#[tokio::test]
+async fn page_tokens_name_only_visible_entries() {
+    let server = Server::with(|config| {
+        config.http.token = Token::new(OWN);
+        config.state.scan_entries_max = 2;
+    })
+    .await;
+    let (_, secret) = create_token(&server, &json!({ "Rules": [rule("b", &["read"])] })).await;
+    for namespace in ["a", "b", "c"] {
+        for key in ["1", "2", "3"] {
+            let target = format!("/v1/state/S/{key}?namespace={namespace}");
+            send(&server, OWN, "PUT", &target, &json!({})).await;
+        }
+    }
+    for (query, expected) in [
+        ("per_page=1", &["b.2", "b.3"][..]),
+        ("per_page=9", &["b.3"]),
+        ("prefix=3", &[]),
+    ] {
+        let mut tokens: Vec<String> = Vec::new();
+        loop {
+            let next = tokens.last().map_or("", String::as_str);
+            let target = format!("/v1/state/S?namespace=*&{query}&next_token={next}");
+            let page = (server.request("GET", &target, &[("x-nomad-token", &secret)], b"")).await;
+            assert_eq!(page.status, 200);
+            match page.header("x-nomad-nexttoken") {
+                Some(token) => tokens.push(token.to_owned()),
+                None => break,
+            }
+        }
+        assert_eq!(tokens, expected, "{query}");
+    }
+}
+
+#[tokio::test]
+async fn blocking_queries_reveal_only_visible_changes() {
+    let server = guarded_server().await;
+    let (_, secret) = create_token(&server, &json!({ "Rules": [rule("a", &["read"])] })).await;
+    let headers = [("x-nomad-token", &*secret)];
+    let change = async |method, key: &str, namespace: &str| {
+        let target = format!("/v1/state/S/{key}?namespace={namespace}");
+        send(&server, OWN, method, &target, &json!({})).await["Index"].take()
+    };
+    let begin = async |path: &str, index: &Value| {
+        let mut query = Connection::connect(server.addr).await;
+        let target = format!("/v1/state/{path}&index={index}");
+        query.send_head("GET", &target, &headers, None).await;
+        query
+    };
+    let waiting = async |count: u64| {
+        eventually("the queries wait", async || {
+            let status = send(&server, OWN, "GET", "/v1/status", &Value::Null).await;
+            status["Http"]["BlockingQueries"] == count
+        })
+        .await;
+    };
+    change("PUT", "old", "a").await;
+    let seen = change("PUT", "newer", "a").await;
+    let hidden = change("PUT", "k", "b").await;
+    server.timeline.publish_many("Other", 1);
+    for target in ["/v1/state/S?namespace=*", "/v1/state/S/k?namespace=a"] {
+        let response = server.request("GET", target, &headers, b"").await;
+        assert_ne!(response.header("x-nomad-index"), Some(&*hidden.to_string()));
+    }
+
+    let mut list = begin("S?namespace=*", &seen).await;
+    let mut entry = begin("S/k?namespace=a", &seen).await;
+    waiting(2).await;
+    change("DELETE", "k", "b").await;
+    let published = r#"{"Topic":"S","Type":"X","Namespace":"a","Key":"k"}"#;
+    server.timeline.publish(published);
+    let early = async {
+        tokio::select! { _ = list.head() => {}, _ = entry.head() => {} }
+    };
+    let early = tokio::time::timeout(Duration::from_millis(300), early).await;
+    assert!(early.is_err(), "no visible entry has changed");
+    let created = change("PUT", "k", "a").await;
+    assert_eq!(list.response().await.json().as_array().unwrap().len(), 3);
+    assert_eq!(entry.response().await.status, 200);
+
+    // A deletion ends the wait, and so does one between two queries.
+    let mut list = begin("S?namespace=*", &created).await;
+    waiting(1).await;
+    change("DELETE", "old", "a").await;
+    for list in [&mut list, &mut begin("S?namespace=*", &created).await] {
+        assert_eq!(list.response().await.json().as_array().unwrap().len(), 2);
+    }
+}
+
+#[tokio::test]
+async fn server_denies_a_token_only_if_its_state_is_current() {
+    let server = guarded_server().await;
+    let policy = json!({ "Rules": [rule("*", &["read"])] });
+    let (accessor, unknown) = create_token(&server, &policy).await;
+    let (_, reader) = create_token(&server, &policy).await;
+    let target = format!("/v1/tokens/{accessor}");
+    send(&server, OWN, "DELETE", &target, &Value::Null).await;
+    for (is_isolated, denial) in [(true, 503), (false, 403)] {
+        server.timeline.isolate(is_isolated);
+        for (token, path, expected) in [
+            (&*unknown, "/v1/history", denial),
+            (&*reader, "/v1/metrics", denial),
+            (&*reader, "/v1/history", 200),
+            ("never a token", "/v1/history", 403),
+        ] {
+            let found = status(&server, "get", path, Some(token)).await;
+            assert_eq!(found, expected, "{path}, isolated: {is_isolated}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn status_lists_servers_only_with_the_right_to_read_them() {
+    let server = guarded_server().await;
+    for (level, is_listed) in [("none", false), ("read", true)] {
+        let policy = json!({ "Rights": { "Agents": "read", "Servers": level } });
+        let (_, secret) = create_token(&server, &policy).await;
+        let status = send(&server, &secret, "GET", "/v1/status", &Value::Null).await;
+        assert_eq!(status["Servers"].is_array(), is_listed, "{status}");
+        let addresses = send(&server, &secret, "GET", "/v1/addresses", &Value::Null).await;
+        assert_eq!(addresses["Servers"][0], json!({ "Http": "h:7480" }));
     }
 }
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
-use tidings_api::{ApiShared, FireFailure, Metric, Pool, PoolEvent, PoolMember};
+use tidings_api::{ApiShared, FireFailure, Metric, Pool, PoolEvent, PoolMember, RecordEvent};
 use tokio::sync::watch;
 
 use crate::memory_timeline::MemoryTimeline;
@@ -25,6 +25,7 @@ impl Pool for MemoryPool {
         &self,
         name: String,
         payload: Bytes,
+        _record: Option<RecordEvent>,
     ) -> BoxFuture<'static, Result<PoolEvent, FireFailure>> {
         if payload.len() > 512 {
             let why = String::from("it has more than 512 bytes");

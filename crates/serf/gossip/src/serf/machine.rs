@@ -254,6 +254,21 @@ impl Serf {
         payload: Bytes,
         coalesce: bool,
     ) -> Result<Vec<SerfOutput>, EventError> {
+        let event = self.prepare_event(name, payload, coalesce)?;
+        Ok(self.send_prepared_event(event))
+    }
+
+    /// Gives a user event its Lamport time, without sending it.
+    ///
+    /// # Errors
+    ///
+    /// The event is too long.
+    pub fn prepare_event(
+        &mut self,
+        name: Name,
+        payload: Bytes,
+        coalesce: bool,
+    ) -> Result<UserEvent, EventError> {
         let limit = self.event_bytes_max;
         // Payloads above Serf's limit need a pool in which every live member supports the extension.
         let delegate = &self.delegate;
@@ -280,8 +295,15 @@ impl Serf {
             return Err(EventError::AfterEncoding { limit });
         }
         self.delegate.event_clock.tick();
+        Ok(event)
+    }
+
+    /// Sends the result of [`prepare_event`](Serf::prepare_event). Members ignore it once their event buffer has moved
+    /// past its time.
+    pub fn send_prepared_event(&mut self, event: UserEvent) -> Vec<SerfOutput> {
+        let bytes = SerfMessage::UserEvent(event.clone()).encode();
         self.delegate.send_event(event, &bytes, self.now);
-        Ok(self.drain_outputs())
+        self.drain_outputs()
     }
 
     /// Sends a query to all members. Responses have the returned Lamport time, until [`SerfOutput::QueryFinished`].

@@ -1,5 +1,13 @@
 //! Two teams share one server, also through a relay: neither sees nor changes the other's events.
 
+mod audit;
+mod publishers;
+mod relay_answers;
+mod replaced_server;
+mod revocation;
+mod support;
+mod topic_handlers;
+
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -7,7 +15,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use tidings_interop::{Agent, AgentOptions, GoClient, Stream, process, request, tidings};
 
-const TOKEN: &str = "the-token-of-all-agents";
+use support::TOKEN;
 
 /// Time within which the stream of a revoked token ends.
 const REVOKED_WITHIN: Duration = Duration::from_secs(5);
