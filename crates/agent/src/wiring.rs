@@ -70,6 +70,9 @@ pub(crate) fn replica_config(config: &Config, data_dir: &Path, node_id: u64) -> 
         broker: tidings_timeline::BrokerConfig {
             ring_bytes: config.broker.ring_bytes,
             history_buffer_bytes_max: config.broker.held_bytes,
+            history_filters_max: std::thread::available_parallelism()
+                .map_or(1, usize::from)
+                .max(2),
             ..tidings_timeline::BrokerConfig::default()
         },
         verify: match config.store.verify_on_start {

@@ -161,7 +161,7 @@ pub fn run(args: AgentArgs) -> anyhow::Result<ExitCode> {
     // wait for disks (the flusher of the log, readers of old history) and for the kernel's network
     // stack. With two cores, one worker remains: it carries an event from its connection through the
     // engine to its readers without a thread switch, each of which costs a third of an fsync. Tokio's
-    // default intervals are fine: a worker polls for I/O every 61 tasks, and long tasks yield.
+    // default intervals are fine: a worker polls for I/O every 61 tasks, and whenever a long task yields.
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let workers = cores.saturating_sub(1).max(1);
     let runtime = tokio::runtime::Builder::new_multi_thread()

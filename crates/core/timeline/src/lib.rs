@@ -36,7 +36,9 @@ mod timeline_id;
 mod transaction_lines;
 
 pub use batch::{Batch, BatchError};
-pub use broker::{Broker, BrokerConfig, BrokerStats, FrameChunk, Subscription, SubscriptionError};
+pub use broker::{
+    Broker, BrokerConfig, BrokerStats, FrameChunk, Subscription, SubscriptionError, Turn, Turns,
+};
 pub use command::{CommandGroup, EncodedCommands, EntryChange};
 pub use command_check::{CommandsError, check_commands};
 pub use frame_batch::{FrameBatch, Routes};

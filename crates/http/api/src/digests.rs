@@ -8,6 +8,8 @@
 //!
 //! Each request reads a bounded part of the history, up to `To`. The client continues from there.
 
+use std::sync::Arc;
+
 use axum::extract::RawQuery;
 use axum::response::Response;
 use serde_json::{Value, json};
@@ -69,7 +71,7 @@ pub(crate) async fn digests(
     app: ServerApp,
     RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {
-    let Ok(_permit) = app.permits.digests.try_acquire() else {
+    let Ok(permit) = Arc::clone(&app.permits.digests).try_acquire_owned() else {
         return Err(ApiError::overloaded(format!(
             "{} comparisons of the history are running, which is the limit: try again later",
             permits::DIGESTS_MAX
@@ -78,7 +80,12 @@ pub(crate) async fn digests(
     let history = app.timeline.broker().history();
     let (oldest, newest) = (history.oldest(), history.newest());
     let request = DigestRequest::parse(&QueryParameters::parse(query.as_deref()), oldest, newest)?;
-    let found = tokio::task::spawn_blocking(move || request.compute(&*history))
+    let compute = move || {
+        // It continues when the client disconnects.
+        let _permit = permit;
+        request.compute(&*history)
+    };
+    let found = tokio::task::spawn_blocking(compute)
         .await
         .map_err(|_| ApiError::internal("the history could not be read"))?
         .map_err(|error| read_error(&error, Index(request.from)))?;

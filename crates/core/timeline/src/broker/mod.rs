@@ -15,19 +15,21 @@ mod readable_history;
 mod ring;
 mod router;
 mod subscription;
+mod turn;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use tidings_event::{Filter, Index};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 
 use crate::{FrameBatch, HistoryReader};
 use readable_history::ReadableHistory;
 use ring::Ring;
 use router::{Notifier, Router};
 pub use subscription::{FrameChunk, Subscription, SubscriptionError};
+pub use turn::{Turn, Turns};
 
 /// Up to this many subscriptions are woken directly by `append`, which takes a few microseconds and is
 /// faster than waking them from another task.
@@ -40,6 +42,11 @@ pub struct BrokerConfig {
     pub ring_bytes: usize,
     /// Approximate size of the chunks that a subscription reads from memory. Default 256 KiB.
     pub chunk_bytes: usize,
+    /// Bytes of lines that a subscription filters before it yields to other tasks. Default 256 KiB.
+    pub turn_bytes: usize,
+    /// Number of hints that wait for a subscription to some topics or keys. Beyond it, the subscription scans all
+    /// frames. Default 4,096.
+    pub hints_max: usize,
     /// Size of the chunks that a subscription reads from disk. Default 480 KiB: a read may exceed it by one
     /// line and still fits into 512 KiB, the size of the store's buffers, and the data is still in the
     /// processor's cache when it is checked and sent.
@@ -47,6 +54,9 @@ pub struct BrokerConfig {
     /// Memory limit of all data read from disk for subscriptions. Above it, subscriptions read smaller
     /// chunks and do not read ahead, so that any number of stalled readers stays cheap. Default 256 MiB.
     pub history_buffer_bytes_max: usize,
+    /// Reads from disk that are filtered at the same time, each on a thread of its own; further ones wait. More threads
+    /// than processors would only delay publishers and heartbeats. Default 2.
+    pub history_filters_max: usize,
     /// Delay of the next wake-up for each subscription woken now. Waking one costs a few microseconds; with
     /// the delay, each finds more frames under load. Default 4 µs.
     pub wake_delay_per_subscription: Duration,
@@ -62,8 +72,11 @@ impl Default for BrokerConfig {
         BrokerConfig {
             ring_bytes: 64 << 20,
             chunk_bytes: 256 << 10,
+            turn_bytes: turn::TURN_BYTES,
+            hints_max: router::HINTS_MAX,
             history_read_bytes: 480 << 10,
             history_buffer_bytes_max: 256 << 20,
+            history_filters_max: 2,
             wake_delay_per_subscription: Duration::from_micros(4),
             wake_delay_per_filtered_subscription: Duration::from_micros(25),
             wake_delay_max: Duration::from_millis(30),
@@ -92,6 +105,8 @@ pub struct Broker {
     router: Router,
     history: Arc<dyn HistoryReader>,
     config: BrokerConfig,
+    turns: Turns,
+    history_filters: Arc<Semaphore>,
     /// Notified at each append; [`Broker::run_wakeups`] then wakes subscriptions.
     appended: Notify,
     closed: AtomicBool,
@@ -109,8 +124,10 @@ impl Broker {
     ) -> Arc<Broker> {
         Arc::new(Broker {
             ring: Ring::new(newest, config.ring_bytes),
-            router: Router::new(newest),
+            router: Router::new(newest, config.hints_max),
             history: Arc::new(ReadableHistory(history)),
+            turns: Turns::new(config.turn_bytes),
+            history_filters: Arc::new(Semaphore::new(config.history_filters_max)),
             config,
             appended: Notify::new(),
             closed: AtomicBool::new(false),
@@ -202,3 +219,5 @@ impl Broker {
 
 #[cfg(test)]
 mod tests;
+#[cfg(all(test, not(tidings_loom)))]
+mod turn_tests;

@@ -8,7 +8,7 @@ use tidings_event::{Index, RouteKey};
 
 use crate::FrameBatch;
 
-/// Maximum number of hints for a subscription; beyond it, the subscription has to scan all frames.
+/// Default limit of the hints for a subscription.
 pub(super) const HINTS_MAX: usize = 4_096;
 
 /// Subscriptions with hints that are woken at a time. Sending to them takes about as long as a sync of the log, so they
@@ -25,6 +25,7 @@ pub(super) struct Router {
     next_id: AtomicU64,
     /// Number of subscriptions; changed together with the table.
     len: AtomicUsize,
+    hints_max: usize,
 }
 
 #[derive(Default)]
@@ -50,6 +51,7 @@ pub(super) struct Notifier {
     waker: AtomicWaker,
     dirty: AtomicBool,
     hints: Mutex<Hints>,
+    hints_max: usize,
 }
 
 /// The frames that may match a subscription to some topics or keys.
@@ -86,7 +88,7 @@ impl Notifier {
             return;
         }
         unused.append(&mut hints.frames);
-        if unused.len() > HINTS_MAX {
+        if unused.len() > self.hints_max {
             hints.overflow = true;
             hints.complete_after = unused.last().copied().unwrap_or_default();
         } else {
@@ -115,7 +117,7 @@ impl Notifier {
         if hints.frames.last() == Some(&frame) {
             return false;
         }
-        if hints.frames.len() >= HINTS_MAX {
+        if hints.frames.len() >= self.hints_max {
             hints.frames = Vec::new();
             hints.overflow = true;
             hints.complete_after = frame;
@@ -137,8 +139,9 @@ impl Notifier {
 }
 
 impl Router {
-    pub(super) fn new(newest: Index) -> Router {
+    pub(super) fn new(newest: Index, hints_max: usize) -> Router {
         Router {
+            hints_max,
             table: RwLock::new(Table::default()),
             routed: AtomicU64::new(newest.get()),
             dirty: Mutex::new(Vec::new()),
@@ -159,6 +162,7 @@ impl Router {
             id: self.next_id.fetch_add(1, Ordering::Relaxed),
             waker: AtomicWaker::new(),
             dirty: AtomicBool::new(false),
+            hints_max: self.hints_max,
             hints: Mutex::new(Hints {
                 frames: Vec::new(),
                 overflow: false,
@@ -316,7 +320,7 @@ mod tests {
 
     #[test]
     fn ended_subscription_leaves_the_others() {
-        let router = Router::new(Index::ZERO);
+        let router = Router::new(Index::ZERO, HINTS_MAX);
         let topic = RouteKey::topic(RouteHash::of_text("Job"));
         // A request can name a topic twice.
         let routes = Some(&[topic, topic][..]);
@@ -341,7 +345,7 @@ mod tests {
         /// frame: each one is in the list, was taken, or is not after `complete_after`.
         #[test]
         fn hints_are_bounded_and_complete(steps in proptest::collection::vec(step(), 1..40)) {
-            let router = Router::new(Index::ZERO);
+            let router = Router::new(Index::ZERO, HINTS_MAX);
             let notifier = router.register(Some(&[]));
             let mut newest = 0_u64;
             let mut taken: Vec<Index> = Vec::new();

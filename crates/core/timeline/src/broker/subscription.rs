@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use bytes::{Bytes, BytesMut};
 use thiserror::Error;
@@ -12,12 +12,11 @@ use tidings_event::{DigestFilter, Filter, Index, RouteKey, Selected};
 use tokio::task::JoinHandle;
 
 use super::ring::RingRead;
-use super::{Broker, Notifier};
+use super::{Broker, Notifier, Turn};
 use crate::{FrameBatch, HistoryError, HistoryRead};
 
-/// How many bytes of lines a subscription filters before it yields to other tasks. This takes some
-/// milliseconds, even if no line matches.
-const SCAN_BYTES_PER_TURN: usize = 256 << 10;
+/// What a frame counts in a turn if its digest rules it out, so that its line is not read.
+pub(super) const SKIPPED_FRAME_BYTES: usize = 8;
 
 /// Size of the chunks read from disk while the memory limit for such data is exceeded: the store's smallest
 /// buffer.
@@ -66,10 +65,9 @@ pub struct Subscription {
     ready: VecDeque<Arc<FrameBatch>>,
     /// Hints that are not yet followed, oldest first.
     hints: VecDeque<Index>,
-    /// Bytes filtered since it last yielded to other tasks.
-    scanned_bytes: usize,
-    /// A running read of older frames.
-    reading: Option<JoinHandle<Result<HistoryRead, HistoryError>>>,
+    turn: Turn,
+    /// A running read of older frames. It has no result if the runtime is stopping.
+    reading: Option<JoinHandle<Option<Result<HistoryRead, HistoryError>>>>,
 }
 
 impl Subscription {
@@ -78,6 +76,7 @@ impl Subscription {
         let notifier = broker.router.register(routes.as_deref());
         Subscription {
             digests: Arc::new(filter.digests()),
+            turn: broker.turns.join(),
             broker,
             filter: Arc::new(filter),
             routes,
@@ -86,7 +85,6 @@ impl Subscription {
             routed: false,
             ready: VecDeque::new(),
             hints: VecDeque::new(),
-            scanned_bytes: 0,
             reading: None,
         }
     }
@@ -99,7 +97,14 @@ impl Subscription {
     /// Whether the next [`Subscription::poll_next`] yields to other tasks, because many bytes were filtered.
     /// Callers that gather several chunks should send them first.
     pub fn should_yield(&self) -> bool {
-        self.scanned_bytes >= SCAN_BYTES_PER_TURN
+        self.turn.is_over()
+    }
+
+    /// Size of the batches that it has taken from the ring and not yet filtered, and the number of its hints.
+    #[cfg(all(test, not(tidings_loom)))]
+    pub(super) fn backlog(&self) -> (usize, usize) {
+        let bytes = self.ready.iter().map(|batch| batch.bytes.len());
+        (bytes.sum(), self.hints.len())
     }
 
     /// Continues from another frame.
@@ -128,11 +133,7 @@ impl Subscription {
             if self.broker.is_closed() {
                 return Poll::Ready(Err(SubscriptionError::Closed));
             }
-            if self.should_yield() {
-                self.scanned_bytes = 0;
-                context.waker().wake_by_ref();
-                return Poll::Pending;
-            }
+            ready!(self.turn.poll_proceed(context));
             if let Some(slice) = self.next_ready() {
                 return Poll::Ready(Ok(slice));
             }
@@ -161,6 +162,7 @@ impl Subscription {
                     .read(self.cursor.next(), self.broker.config.chunk_bytes)
                 {
                     RingRead::Batches(batches) => {
+                        debug_assert!(self.ready.is_empty(), "batches were read twice");
                         self.ready
                             .extend(batches.into_iter().map(FrameBatch::into_readable));
                         continue;
@@ -232,8 +234,10 @@ impl Subscription {
             }
             if self.digests.may_match(batch.digests[ordinal]) {
                 let line = batch.start(ordinal)..batch.ends[ordinal] as usize;
-                self.scanned_bytes += line.len();
+                self.turn.spend(line.len());
                 runs.add(&self.filter, line);
+            } else {
+                self.turn.spend(SKIPPED_FRAME_BYTES);
             }
             self.cursor = Index(batch.first.get() + ordinal as u64);
         }
@@ -285,7 +289,7 @@ impl Subscription {
                 },
             };
             let line = batch.line(ordinal);
-            self.scanned_bytes += line.len();
+            self.turn.spend(line.len());
             let wanted = match self.filter.select(&line) {
                 Ok(Selected::All) => line,
                 Ok(Selected::Some(part)) => part,
@@ -326,7 +330,8 @@ impl Subscription {
             self.broker.config.history_read_bytes
         };
         self.broker.history_reads.fetch_add(1, Ordering::Relaxed);
-        self.reading = Some(tidings_platform::spawn_blocking(move || {
+        let is_cheap = filter.matches_default_namespace();
+        let read = move || {
             let mut read = history.read(from, bytes_max, &digests)?;
             let wants_all = filter.is_everything()
                 || (!read.other_namespaces && filter.matches_default_namespace());
@@ -337,10 +342,20 @@ impl Subscription {
                     runs.add(&filter, start..newline + 1);
                     start = newline + 1;
                 }
-                read.bytes = runs.join();
+                read.bytes = runs.join_detached();
             }
             read.bytes = CountedBytes::count(read.bytes, buffered_total);
             Ok(read)
+        };
+        if is_cheap {
+            self.reading = Some(tidings_platform::spawn_blocking(move || Some(read())));
+            return;
+        }
+        // A task of its own waits for the permit. A subscription that is not polled would keep it from the others.
+        let permits = Arc::clone(&self.broker.history_filters);
+        self.reading = Some(tokio::spawn(async move {
+            let _permit = permits.acquire().await;
+            tidings_platform::spawn_blocking(read).await.ok()
         }));
     }
 
@@ -358,17 +373,16 @@ impl Subscription {
             Poll::Ready(done) => done,
         };
         self.reading = None;
-        let read = match done {
-            Ok(Ok(read)) => read,
-            Ok(Err(HistoryError::Gap { oldest })) => {
+        let read = match done.ok().flatten() {
+            Some(Ok(read)) => read,
+            Some(Err(HistoryError::Gap { oldest })) => {
                 return Poll::Ready(Err(SubscriptionError::Gap {
                     wanted: self.cursor.next(),
                     oldest,
                 }));
             }
-            Ok(Err(error)) => return Poll::Ready(Err(SubscriptionError::History(error))),
-            // The runtime is stopping.
-            Err(_) => return Poll::Ready(Err(SubscriptionError::Closed)),
+            Some(Err(error)) => return Poll::Ready(Err(SubscriptionError::History(error))),
+            None => return Poll::Ready(Err(SubscriptionError::Closed)),
         };
         if read.next <= self.cursor.next() {
             // The disk has nothing newer after all; continue from the ring.
@@ -461,6 +475,17 @@ impl MatchingLines {
             Ok(Selected::Some(part)) => self.runs.push(LineRun::Part(part)),
             // This program never writes lines that are not in canonical form.
             Ok(Selected::None) | Err(_) => {}
+        }
+    }
+
+    /// As [`MatchingLines::join`], but a few lines are copied: a slice would keep the whole buffer in memory, while only
+    /// its own size is counted.
+    fn join_detached(self) -> Bytes {
+        match &self.runs[..] {
+            [LineRun::Lines(run)] if run.len() < self.source.len() / 2 => {
+                Bytes::copy_from_slice(&self.source[run.clone()])
+            }
+            _ => self.join(),
         }
     }
 

@@ -54,7 +54,7 @@ pub(super) fn frames(first: u64, count: usize) -> Arc<FrameBatch> {
 }
 
 #[cfg(not(tidings_loom))]
-mod subscriptions {
+pub(super) mod subscriptions {
     use std::sync::Mutex;
     use std::time::Duration;
 
@@ -117,14 +117,14 @@ mod subscriptions {
         }
     }
 
-    struct Fixture {
+    pub(in crate::broker) struct Fixture {
         machine: StateMachine,
         history: Arc<MemoryHistory>,
-        broker: Arc<Broker>,
+        pub(in crate::broker) broker: Arc<Broker>,
     }
 
     impl Fixture {
-        fn new(config: BrokerConfig) -> Fixture {
+        pub(in crate::broker) fn new(config: BrokerConfig) -> Fixture {
             let history = Arc::new(MemoryHistory::default());
             let broker = Broker::new(history.clone(), Index::ZERO, config);
             tokio::spawn(broker.clone().run_wakeups(tokio::time::sleep));
@@ -135,7 +135,12 @@ mod subscriptions {
             }
         }
 
-        fn publish(&mut self, group: CommandGroup) {
+        /// The lines of all frames.
+        pub(in crate::broker) fn lines(&self) -> Vec<Bytes> {
+            self.history.lines.lock().unwrap().clone()
+        }
+
+        pub(in crate::broker) fn publish(&mut self, group: CommandGroup) {
             self.apply(&batch(group));
         }
 

@@ -75,9 +75,12 @@ pub(crate) async fn page(
             })?,
     };
     let filter = parse_filter(&query, app.config.stream.topics_max, &caller).await?;
-    let _permit = app.permits.history_reads.acquire().await;
     let history = app.timeline.broker().history();
-    let page = tokio::task::spawn_blocking(move || Page::read(&*history, request, limit, &filter))
+    let read = move || Page::read(&*history, request, limit, &filter);
+    let page = app
+        .permits
+        .history_reads
+        .run(read)
         .await
         .map_err(|_| ApiError::internal("the history could not be read"))?
         .map_err(|error| ApiError::internal(error.to_string()))?;
@@ -157,12 +160,8 @@ impl Page {
                 let start = memchr::memrchr(b'\n', &read.bytes[..end - 1]).map_or(0, |at| at + 1);
                 let range = start..end;
                 end = start;
-                if !filter.may_match(&read.bytes[range.clone()]) {
-                    continue;
-                }
-                let line = read.bytes.slice(range);
-                let index = index_of(&line);
-                if let Some(line) = select(filter, line) {
+                if let Some(line) = select(filter, &read.bytes[range]) {
+                    let index = index_of(&line);
                     if !budget.add_line(&line) {
                         self.from = index.next();
                         break;
@@ -199,12 +198,8 @@ impl Page {
             for newline in memchr::memchr_iter(b'\n', &read.bytes) {
                 let range = start..newline + 1;
                 start = range.end;
-                if !filter.may_match(&read.bytes[range.clone()]) {
-                    continue;
-                }
-                let line = read.bytes.slice(range);
-                let index = index_of(&line);
-                if let Some(line) = select(filter, line) {
+                if let Some(line) = select(filter, &read.bytes[range]) {
+                    let index = index_of(&line);
                     if !budget.add_line(&line) {
                         self.to = index.previous();
                         break;
@@ -308,9 +303,10 @@ impl Budget {
 }
 
 /// The line with its matching events; `None` if there are none.
-fn select(filter: &Filter, line: Bytes) -> Option<Bytes> {
-    match filter.select(&line) {
-        Ok(Selected::All) => Some(line),
+fn select(filter: &Filter, line: &[u8]) -> Option<Bytes> {
+    match filter.select(line) {
+        // A slice would keep the whole buffer of each read in memory.
+        Ok(Selected::All) => Some(Bytes::copy_from_slice(line)),
         Ok(Selected::Some(part)) => Some(part),
         Ok(Selected::None) | Err(_) => None,
     }

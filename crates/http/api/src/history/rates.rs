@@ -42,7 +42,6 @@ pub(crate) async fn rates(
     let query = QueryParameters::parse(query.as_deref());
     let span = Span::parse(&query, Timestamp::from(SystemTime::now()))?;
     let filter = parse_filter(&query, app.config.stream.topics_max, &caller).await?;
-    let _permit = app.permits.history_reads.acquire().await;
     let history = app.timeline.broker().history();
     let (event_times, timeline) = (Arc::clone(&app.event_times), app.state().timeline);
     let count = move || {
@@ -52,7 +51,10 @@ pub(crate) async fn rates(
         };
         span.count(&*history, blocks, &filter)
     };
-    let steps = tokio::task::spawn_blocking(count)
+    let steps = app
+        .permits
+        .history_reads
+        .run(count)
         .await
         .map_err(|_| ApiError::internal("the history could not be read"))?
         .map_err(|error| ApiError::internal(error.to_string()))?;

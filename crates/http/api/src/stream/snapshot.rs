@@ -1,64 +1,54 @@
 use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use std::vec::IntoIter;
 
 use bytes::{Bytes, BytesMut};
 use tidings_event::{Filter, FrameError, Index, MARKER_SNAPSHOT_END, Selected};
-use tidings_timeline::{Entry, StateView};
-
-/// Bytes of entries that one step filters before other tasks get a turn.
-const STEP_BYTES: usize = 256 << 10;
+use tidings_timeline::{Entry, StateView, Turn};
 
 /// The state as frames: for each entry the event that changed it last, in the order of these events.
 pub(crate) struct Snapshot {
     entries: IntoIter<Arc<Entry>>,
     filter: Filter,
     index: Index,
-}
-
-/// The result of one step.
-pub(crate) enum SnapshotStep {
-    Lines(Bytes),
-    /// No entry has matched in this step, but there are more entries.
-    NoMatch,
-    End,
+    turn: Turn,
 }
 
 impl Snapshot {
     /// Creates a snapshot of `view`. The frames after its index continue it. Blocks while it sorts all entries.
-    pub(crate) fn new(view: &StateView, filter: Filter) -> Snapshot {
+    pub(crate) fn new(view: &StateView, filter: Filter, turn: Turn) -> Snapshot {
         Snapshot {
             entries: view.entries_by_index().into_iter(),
             filter,
             index: view.index,
+            turn,
         }
     }
 
-    /// Returns the next lines, about `bytes` long.
+    /// Returns the next lines, about `bytes` long; `None` after the last one.
     ///
     /// # Errors
     /// An entry is not a valid frame.
-    pub(crate) fn next(&mut self, bytes: usize) -> Result<SnapshotStep, FrameError> {
+    pub(crate) fn poll_next(
+        &mut self,
+        cx: &mut Context<'_>,
+        bytes: usize,
+    ) -> Poll<Result<Option<Bytes>, FrameError>> {
         let mut lines = BytesMut::new();
-        let mut filtered = 0;
-        for entry in self.entries.by_ref() {
+        while lines.is_empty() || (lines.len() < bytes && !self.turn.is_over()) {
+            ready!(self.turn.poll_proceed(cx));
+            let Some(entry) = self.entries.next() else {
+                break;
+            };
             let line = entry.line();
-            filtered += line.len();
+            self.turn.spend(line.len());
             match self.filter.select(&line)? {
                 Selected::All => lines.extend_from_slice(&line),
                 Selected::Some(line) => lines.extend_from_slice(&line),
                 Selected::None => {}
             }
-            if lines.len() >= bytes || filtered >= STEP_BYTES {
-                break;
-            }
         }
-        Ok(if !lines.is_empty() {
-            SnapshotStep::Lines(lines.freeze())
-        } else if filtered > 0 {
-            SnapshotStep::NoMatch
-        } else {
-            SnapshotStep::End
-        })
+        Poll::Ready(Ok((!lines.is_empty()).then(|| lines.freeze())))
     }
 
     /// The line that ends the snapshot.

@@ -3,10 +3,10 @@ use std::task::{Context, Poll, ready};
 
 use bytes::BytesMut;
 use tidings_event::Index;
-use tidings_timeline::{FrameChunk, StateView, Subscription, SubscriptionError};
+use tidings_timeline::{FrameChunk, StateView, Subscription, SubscriptionError, Turn};
 use tracing::{error, info};
 
-use super::snapshot::{Snapshot, SnapshotStep};
+use super::snapshot::Snapshot;
 use crate::app::App;
 use crate::backend::Backend;
 use crate::error::ApiError;
@@ -29,7 +29,13 @@ pub(crate) enum StreamEnd {
 }
 
 /// The frames of one subscriber.
-pub(crate) enum FrameSource {
+pub(crate) struct FrameSource {
+    origin: Origin,
+    /// Counts the returned lines, which the caller encodes and sends.
+    turn: Turn,
+}
+
+enum Origin {
     /// From this server's timeline.
     Local(Box<TimelineSource>),
     /// From a server that this relay is connected to.
@@ -41,7 +47,7 @@ pub(crate) enum FrameSource {
 }
 
 /// Frames from this server's timeline, after a snapshot if the client requested one.
-pub(crate) struct TimelineSource {
+struct TimelineSource {
     app: Arc<App>,
     timeline: Arc<dyn Timeline>,
     strict: bool,
@@ -77,11 +83,14 @@ pub(crate) async fn open(
     let timeline = match &app.backend {
         Backend::Server(timeline) => timeline,
         Backend::Relay(upstream) => {
-            return Ok(FrameSource::Relayed {
-                app: Arc::clone(app),
-                stream: upstream.follow(request).await?,
-                _slot: slot,
-            });
+            return Ok(FrameSource::new(
+                app,
+                Origin::Relayed {
+                    app: Arc::clone(app),
+                    stream: upstream.follow(request).await?,
+                    _slot: slot,
+                },
+            ));
         }
     };
     if let FollowStart::At(index) = request.from
@@ -115,7 +124,7 @@ pub(crate) async fn open(
         FollowStart::At(index) if index > newest.next() => newest.max(oldest),
         FollowStart::At(index) if index >= oldest => index,
         FollowStart::At(_) if request.or_snapshot => {
-            snapshot = Some(take_snapshot(view, &request).await?);
+            snapshot = Some(take_snapshot(app, view, &request).await?);
             view.index.next()
         }
         FollowStart::At(index) if request.strict => {
@@ -123,39 +132,51 @@ pub(crate) async fn open(
         }
         FollowStart::At(_) => oldest,
         FollowStart::Snapshot => {
-            snapshot = Some(take_snapshot(view, &request).await?);
+            snapshot = Some(take_snapshot(app, view, &request).await?);
             view.index.next()
         }
     };
-    Ok(FrameSource::Local(Box::new(TimelineSource {
-        subscription: broker.subscribe(request.filter, from),
-        app: Arc::clone(app),
-        timeline: Arc::clone(timeline),
-        strict: request.strict,
-        snapshot,
-        considered: Index::ZERO,
-        next_chunk: None,
-        ended: None,
-        _slot: slot,
-    })))
+    Ok(FrameSource::new(
+        app,
+        Origin::Local(Box::new(TimelineSource {
+            subscription: broker.subscribe(request.filter, from),
+            app: Arc::clone(app),
+            timeline: Arc::clone(timeline),
+            strict: request.strict,
+            snapshot,
+            considered: Index::ZERO,
+            next_chunk: None,
+            ended: None,
+            _slot: slot,
+        })),
+    ))
 }
 
 async fn take_snapshot(
+    app: &App,
     view: &Arc<StateView>,
     request: &FollowRequest,
 ) -> Result<Snapshot, ApiError> {
     let (view, filter) = (Arc::clone(view), request.filter.clone());
-    tokio::task::spawn_blocking(move || Snapshot::new(&view, filter))
+    let turn = app.permits.stream_turns.join();
+    app.permits
+        .state_sorts
+        .run(move || Snapshot::new(&view, filter, turn))
         .await
         .map_err(|_| ApiError::internal("cannot create the snapshot"))
 }
 
 impl FrameSource {
+    fn new(app: &App, origin: Origin) -> FrameSource {
+        let turn = app.permits.stream_turns.join();
+        FrameSource { origin, turn }
+    }
+
     /// Every matching event up to this frame was returned.
     pub(crate) fn considered(&self) -> Index {
-        match self {
-            FrameSource::Local(source) => source.considered(),
-            FrameSource::Relayed { stream, .. } => stream.considered(),
+        match &self.origin {
+            Origin::Local(source) => source.considered(),
+            Origin::Relayed { stream, .. } => stream.considered(),
         }
     }
 
@@ -164,16 +185,28 @@ impl FrameSource {
         &mut self,
         cx: &mut Context<'_>,
     ) -> Poll<Result<FollowChunk, StreamEnd>> {
+        ready!(self.turn.poll_proceed(cx));
+        let chunk = ready!(self.origin.poll_next(cx))?;
+        self.turn.spend(chunk_len(&chunk));
+        Poll::Ready(Ok(chunk))
+    }
+}
+
+fn chunk_len(chunk: &FollowChunk) -> usize {
+    let (FollowChunk::Frames(bytes) | FollowChunk::State(bytes) | FollowChunk::Marker(bytes)) =
+        chunk;
+    bytes.len()
+}
+
+impl Origin {
+    fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Result<FollowChunk, StreamEnd>> {
         let (app, stream) = match self {
-            FrameSource::Local(source) => return source.poll_next(cx),
-            FrameSource::Relayed { app, stream, .. } => (app, stream),
+            Origin::Local(source) => return source.poll_next(cx),
+            Origin::Relayed { app, stream, .. } => (app, stream),
         };
         Poll::Ready(match ready!(stream.poll_next(cx)) {
             Ok(chunk) => {
-                let (FollowChunk::Frames(bytes)
-                | FollowChunk::State(bytes)
-                | FollowChunk::Marker(bytes)) = &chunk;
-                app.metrics.stream_bytes.add(bytes.len() as u64);
+                app.metrics.stream_bytes.add(chunk_len(&chunk) as u64);
                 Ok(chunk)
             }
             Err(FollowEnd::Closed) => Err(StreamEnd::Closed),
@@ -206,16 +239,12 @@ impl TimelineSource {
         cx: &mut Context<'_>,
     ) -> Poll<Result<FollowChunk, StreamEnd>> {
         if let Some(snapshot) = &mut self.snapshot {
-            match snapshot.next(self.app.config.stream.chunk_bytes) {
-                Ok(SnapshotStep::Lines(lines)) => {
+            match ready!(snapshot.poll_next(cx, self.app.config.stream.chunk_bytes)) {
+                Ok(Some(lines)) => {
                     self.app.metrics.stream_bytes.add(lines.len() as u64);
                     return Poll::Ready(Ok(FollowChunk::State(lines)));
                 }
-                Ok(SnapshotStep::NoMatch) => {
-                    cx.waker().wake_by_ref();
-                    return Poll::Pending;
-                }
-                Ok(SnapshotStep::End) => {
+                Ok(None) => {
                     let marker = snapshot.end_marker();
                     self.snapshot = None;
                     return Poll::Ready(Ok(FollowChunk::Marker(marker)));
