@@ -401,11 +401,7 @@ impl Server {
                 retention_interval: Duration::from_secs(3),
                 ..DiskLimits::default()
             },
-            broker: BrokerConfig {
-                // Small, so that subscribers sometimes fall behind it.
-                ring_bytes: 32 << 10,
-                ..BrokerConfig::default()
-            },
+            broker: scenario.broker.clone(),
             verify: VerifyHistory::All,
             clock: Arc::new(move || {
                 let now = world::since_epoch().as_micros() as i64;

@@ -48,6 +48,7 @@ pub(crate) fn replica_config(config: &Config, data_dir: &Path, node_id: u64) -> 
         node_id,
         node_name: config.node.name.clone(),
         settings: Some(timeline_settings(config)),
+        allow_downgrade: config.timeline.allow_downgrade,
         queue: QueueLimits {
             groups_max: config.timeline.queue_groups_max,
             bytes_max: config.timeline.queue_bytes_max,

@@ -30,6 +30,9 @@ pub struct ReplicaConfig {
     ///
     /// `None` keeps the recorded settings.
     pub settings: Option<Settings>,
+    /// Whether this server, as the leader, refrains from commands that earlier versions cannot apply. Until it has proposed
+    /// one, event IDs count for the whole timeline instead of per namespace.
+    pub allow_downgrade: bool,
     /// Limits of the queue and of the batches that go to the log.
     pub queue: QueueLimits,
     /// When the log is truncated, and how much disk space stays free.
@@ -54,6 +57,7 @@ impl ReplicaConfig {
             node_id,
             node_name: format!("n{node_id}"),
             settings: None,
+            allow_downgrade: false,
             queue: QueueLimits::default(),
             disk: DiskLimits::default(),
             broker: BrokerConfig::default(),

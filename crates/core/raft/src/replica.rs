@@ -69,7 +69,11 @@ impl Replica {
     /// When the files are damaged or belong to another server, or when no leader is elected.
     pub async fn open(config: ReplicaConfig) -> Result<Replica, OpenError> {
         let settings = config.settings.clone();
+        let allow_downgrade = config.allow_downgrade;
         let replica = Replica::start(config, None).await?;
+        if !allow_downgrade {
+            replica.count_ids_per_namespace().await;
+        }
         replica.create_timeline().await;
         if let Some(settings) = settings {
             replica.apply_settings(settings).await;
@@ -191,6 +195,18 @@ impl Replica {
             Err(error) => {
                 tracing::warn!(%error, "cannot create the timeline; the next start tries again")
             }
+        }
+    }
+
+    /// Makes event IDs count per namespace, if they do not yet.
+    async fn count_ids_per_namespace(&self) {
+        if self.state().ids_per_namespace {
+            return;
+        }
+        let mut group = CommandGroup::new();
+        group.count_ids_per_namespace();
+        if let Err(error) = self.propose_using_reserve(group).await {
+            tracing::warn!(%error, "cannot make event IDs count per namespace; the next start tries again");
         }
     }
 

@@ -151,6 +151,12 @@ async fn open_and_start(
         return Err(error);
     }
 
+    if config.allow_downgrade && shared.view.load().ids_per_namespace {
+        tracing::warn!(
+            "timeline.allow_downgrade has no effect: the log already has a command that earlier versions cannot apply"
+        );
+    }
+
     let queue = Arc::new(Queue::new(config.queue.clone()));
     let in_flight = Arc::new(Semaphore::new(config.queue.in_flight_max));
     let counters = Arc::new(ProposerCounters::default());
@@ -301,6 +307,7 @@ fn start_peers(
         machine,
         queue,
         settings: config.settings.clone(),
+        allow_downgrade: config.allow_downgrade,
     };
     let mut tasks = JoinSet::new();
     tasks.spawn(accept_connections(Arc::new(service)));

@@ -13,6 +13,7 @@
 //!   9 change record     cas u64 │ name text │ 1 u8 │ value, or 0 u8 to remove it
 //!  10 report            key text │ command 1 or 8
 //!  11 fenced            record text │ version u64 │ any other command
+//!  12 IDs per namespace
 //! event    length u32 │ flags u8 │ keys u16 │ topic u64 │ namespace u64 │ [id u128] │ key u64 … │ body
 //! text     length u32 │ UTF-8
 //! ```
@@ -23,7 +24,7 @@
 use bytes::Bytes;
 use tidings_event::{EventError, Index, Limits, NewEvent, RouteHash};
 use ulid::ULID_LEN;
-use xxhash_rust::xxh3::xxh3_128;
+use xxhash_rust::xxh3::{xxh3_128, xxh3_128_with_seed};
 
 use crate::codec::{Reader, Truncated, push_text};
 use crate::records::{RecordChange, RecordError, check_record};
@@ -43,6 +44,7 @@ mod tag {
     pub(super) const CHANGE_RECORD: u8 = 9;
     pub(super) const REPORT: u8 = 10;
     pub(super) const FENCED: u8 = 11;
+    pub(super) const IDS_PER_NAMESPACE: u8 = 12;
 }
 
 /// The publisher chose the event's Id, so the event may be a duplicate. Stored in the Raft log: never change it.
@@ -294,6 +296,13 @@ impl CommandGroup {
         debug_assert!(pushed.is_ok());
     }
 
+    /// Adds a command after which Ids and report keys count per namespace. Versions that do not know it stop at it, so
+    /// propose it only when all servers do.
+    pub fn count_ids_per_namespace(&mut self) {
+        let pushed = self.command(tag::IDS_PER_NAMESPACE, |_| Ok(()));
+        debug_assert!(pushed.is_ok());
+    }
+
     fn command(
         &mut self,
         tag: u8,
@@ -331,16 +340,15 @@ fn push_command(
     Ok(())
 }
 
-/// Checks that either all events of a transaction have distinct Ids or none has one. Ids serve to
-/// recognise a repeated transaction: an event without one would be lost with a repeat, or be published
-/// twice.
+/// Checks that either all events of a transaction have Ids, distinct within each namespace, or none has one. Ids serve
+/// to recognise a repeated transaction: an event without one would be lost with a repeat, or be published twice.
 fn check_ids(events: &[NewEvent<'_>]) -> Result<(), EventError> {
     if events.len() < 2 {
         return Ok(());
     }
-    let mut ids: Vec<&str> = events
+    let mut ids: Vec<(&str, &str)> = events
         .iter()
-        .filter_map(|event| event.id.as_deref())
+        .filter_map(|event| Some((event.id.as_deref()?, &*event.namespace)))
         .collect();
     if !ids.is_empty() && ids.len() < events.len() {
         return Err(EventError::PartialIds {
@@ -351,7 +359,7 @@ fn check_ids(events: &[NewEvent<'_>]) -> Result<(), EventError> {
     ids.sort_unstable();
     match ids.windows(2).find(|pair| pair[0] == pair[1]) {
         Some(pair) => Err(EventError::DuplicateId {
-            id: pair[0].to_owned(),
+            id: pair[0].0.to_owned(),
         }),
         None => Ok(()),
     }
@@ -394,6 +402,12 @@ impl From<CommandGroup> for EncodedCommands {
 /// The hash by which the state machine remembers an Id.
 pub(crate) fn id_hash(id: &str) -> u128 {
     xxh3_128(id.as_bytes())
+}
+
+/// The hash by which the state machine remembers an Id or a report key within a namespace. It is stored in snapshots:
+/// never change it.
+pub(crate) fn in_namespace(id_hash: u128, namespace: RouteHash) -> u128 {
+    xxh3_128_with_seed(&id_hash.to_le_bytes(), namespace.0)
 }
 
 fn push_transaction(
@@ -481,6 +495,7 @@ pub(crate) enum Command<'a> {
     DeleteEntry(EncodedEntryChange<'a>),
     ChangeSettings(&'a [u8]),
     SealSegment,
+    CountIdsPerNamespace,
     DropFrames {
         oldest: Index,
     },
@@ -722,6 +737,7 @@ fn read_body(tag: u8, body: &[u8]) -> Result<Command<'_>, Truncated> {
         tag::DELETE_ENTRY => Command::DeleteEntry(read_change(&mut reader)?),
         tag::CHANGE_SETTINGS => Command::ChangeSettings(body),
         tag::SEAL_SEGMENT => Command::SealSegment,
+        tag::IDS_PER_NAMESPACE => Command::CountIdsPerNamespace,
         tag::DROP_FRAMES => Command::DropFrames {
             oldest: Index(reader.u64()?),
         },

@@ -98,9 +98,10 @@ fn check(command: &Command<'_>, scratch: &mut Vec<u8>) -> Result<(), &'static st
             Ok(()) => check(command, scratch),
             Err(_) => Err("invalid record name or value"),
         },
-        Command::SealSegment | Command::DropFrames { .. } | Command::CreateTimeline { .. } => {
-            Ok(())
-        }
+        Command::SealSegment
+        | Command::CountIdsPerNamespace
+        | Command::DropFrames { .. }
+        | Command::CreateTimeline { .. } => Ok(()),
     }
 }
 

@@ -4,8 +4,9 @@ use std::io;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use tidings_event::{Index, Timestamp};
+use tidings_event::{Index, RouteHash, Timestamp};
 
+use crate::command::in_namespace;
 use crate::item_stream::{ItemReader, ItemWriter};
 use crate::snapshot::RestoreError;
 
@@ -14,7 +15,7 @@ const CHUNK_IDS: usize = 4_096;
 
 /// The Ids that publishers recently used, and the indexes of their events.
 ///
-/// Only a 128-bit hash of each Id is stored: 24 bytes in the snapshot, whatever the Id's length.
+/// Only a 128-bit hash of each Id and its namespace is stored, whatever their lengths.
 #[derive(Debug, Default)]
 pub(crate) struct DedupeWindow {
     order: SeenIds,
@@ -31,6 +32,8 @@ pub(crate) struct SeenIds {
     newest: Vec<SeenId>,
     /// Number of Ids at the start of the oldest chunk that are already removed.
     removed: usize,
+    /// Number of the oldest Ids that were remembered without their namespace. `None` while new Ids are, too.
+    without_namespace: Option<usize>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,10 +62,39 @@ impl Hasher for PrehashedHasher {
 }
 
 impl DedupeWindow {
-    pub(crate) fn find(&self, id: u128) -> Option<Index> {
-        self.indexes.get(&id).copied()
+    /// Finds the event with this Id in this namespace. An Id that was remembered without its namespace counts in all.
+    pub(crate) fn find(&self, id: u128, namespace: RouteHash) -> Option<Index> {
+        let found = self.indexes.get(&self.key(id, namespace));
+        match self.order.without_namespace {
+            Some(1..) => found.or_else(|| self.indexes.get(&id)).copied(),
+            _ => found.copied(),
+        }
     }
 
+    /// The hash by which a new Id or report key is remembered.
+    pub(crate) fn key(&self, id: u128, namespace: RouteHash) -> u128 {
+        match self.is_per_namespace() {
+            true => in_namespace(id, namespace),
+            false => id,
+        }
+    }
+
+    pub(crate) fn is_per_namespace(&self) -> bool {
+        self.order.without_namespace.is_some()
+    }
+
+    /// From now on, remembers each Id together with its namespace.
+    pub(crate) fn count_per_namespace(&mut self) {
+        let remembered = self.order.len();
+        self.order.without_namespace.get_or_insert(remembered);
+    }
+
+    /// Restores what [`SeenIds::without_namespace`] returned.
+    pub(crate) fn set_without_namespace(&mut self, ids: usize) {
+        self.order.without_namespace = Some(ids);
+    }
+
+    /// Remembers a [key](DedupeWindow::key).
     pub(crate) fn remember(&mut self, id: u128, index: Index, time: Timestamp) {
         self.order.push_back(SeenId {
             id,
@@ -119,6 +151,9 @@ impl SeenIds {
     }
 
     fn pop_front(&mut self) {
+        if let Some(ids) = &mut self.without_namespace {
+            *ids = ids.saturating_sub(1);
+        }
         self.removed += 1;
         if self.front().is_none() {
             self.removed = 0;
@@ -130,6 +165,11 @@ impl SeenIds {
 
     fn len(&self) -> usize {
         self.full.len() * CHUNK_IDS + self.newest.len() - self.removed
+    }
+
+    /// Number of Ids that count in all namespaces; `None` if Ids do not count per namespace yet.
+    pub(crate) fn without_namespace(&self) -> Option<usize> {
+        self.without_namespace
     }
 
     pub(crate) fn write(&self, items: &mut ItemWriter<'_>) -> io::Result<()> {
@@ -156,8 +196,14 @@ mod tests {
             let oldest = (id + 1).saturating_sub(ids_max);
             assert_eq!(window.len() as u64, id + 1 - oldest);
             assert_eq!(window.order.front().unwrap().index, Index(oldest));
-            assert_eq!(window.find(oldest.into()), Some(Index(oldest)));
-            assert_eq!(window.find(u128::from(oldest).wrapping_sub(1)), None);
+            assert_eq!(
+                window.find(oldest.into(), RouteHash(0)),
+                Some(Index(oldest))
+            );
+            assert_eq!(
+                window.find(u128::from(oldest).wrapping_sub(1), RouteHash(0)),
+                None
+            );
             if id == 5_500 {
                 captured = Some(window.ids().clone());
             }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 pub struct Settings {
     /// A history segment is sealed once it holds this many bytes. Default 64 MiB.
     pub segment_bytes: u64,
-    /// Maximum number of Ids remembered for deduplication. Default 1,000,000 (24 bytes each).
+    /// Maximum number of Ids remembered for deduplication. Default 1,000,000.
     pub dedupe_ids_max: u64,
     /// How long Ids are remembered, in seconds of command time. Default 86,400 (a day).
     pub dedupe_age_s: u64,

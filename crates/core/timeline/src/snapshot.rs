@@ -1,9 +1,9 @@
 //! The state as bytes: in snapshots on disk, in snapshot files, and between servers.
 //!
 //! ```text
-//! version u8 │ head │ entries │ topics │ Ids │ publishers │ records │ reports
+//! version u8 │ head │ entries │ topics │ Ids │ publishers │ records │ reports │ Ids without a namespace
 //! ```
-//! Versions before 4 end earlier. Each part is in postcard encoding.
+//! Versions before 5 end earlier. Each part is in postcard encoding.
 
 use std::io::{self, Read, Write};
 use std::sync::Arc;
@@ -30,6 +30,8 @@ const VERSION_SEQUENCES: u8 = 2;
 const VERSION_RECORDS: u8 = 3;
 /// Followed by the reports. Used only if there are any.
 const VERSION_REPORTS: u8 = 4;
+/// Followed by the number of Ids that were remembered without their namespace. Used once Ids count per namespace.
+const VERSION_NAMESPACES: u8 = 5;
 
 /// The first part: timeline, newest and oldest frame, settings, and size of the newest segment.
 type Head<S> = (Option<TimelineId>, Index, Index, S, u64);
@@ -48,7 +50,9 @@ pub struct CapturedState {
 #[derive(Debug, Error)]
 pub enum RestoreError {
     /// Another version wrote the snapshot.
-    #[error("the snapshot has version {found}, this program reads versions 1 to 4")]
+    #[error(
+        "the snapshot has version {found}, this program reads versions 1 to {VERSION_NAMESPACES}"
+    )]
     Version {
         /// The version found.
         found: u8,
@@ -84,6 +88,7 @@ impl CapturedState {
     pub fn write_to(&self, output: &mut dyn Write) -> io::Result<()> {
         let view = &*self.view;
         let version = match (self.publishers.len(), view.records.version()) {
+            _ if view.ids_per_namespace => VERSION_NAMESPACES,
             _ if !view.reported.is_empty() => VERSION_REPORTS,
             (0, 0) => VERSION,
             (_, 0) => VERSION_SEQUENCES,
@@ -110,6 +115,9 @@ impl CapturedState {
         }
         if version >= VERSION_REPORTS {
             crate::reports::write(&view.reported, &mut items)?;
+        }
+        if let Some(ids) = self.ids.without_namespace() {
+            items.push(&ids)?;
         }
         items.flush()
     }
@@ -152,7 +160,7 @@ impl StateMachine {
             RestoreError::Decode(_) => RestoreError::Empty,
             error => error,
         })?;
-        if !(VERSION..=VERSION_REPORTS).contains(&version) {
+        if !(VERSION..=VERSION_NAMESPACES).contains(&version) {
             return Err(RestoreError::Version { found: version });
         }
         let (timeline, index, oldest, settings, segment_bytes): Head<Settings> = items.next()?;
@@ -181,6 +189,9 @@ impl StateMachine {
         }
         if version >= VERSION_REPORTS {
             machine.reports = Reports::read(&mut items)?;
+        }
+        if version >= VERSION_NAMESPACES {
+            machine.dedupe.set_without_namespace(items.next()?);
         }
         Ok(machine)
     }

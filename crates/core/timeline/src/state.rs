@@ -152,6 +152,8 @@ pub struct StateView {
     pub settings: Arc<Settings>,
     /// Number of Ids remembered for deduplication.
     pub dedupe_ids: usize,
+    /// Whether Ids and report keys count per namespace. Otherwise they count for the whole timeline.
+    pub ids_per_namespace: bool,
     /// Number of publishers whose sequence numbers are remembered.
     pub sequenced_publishers: usize,
     /// Memory of the entries and records.

@@ -98,6 +98,7 @@ impl StateMachine {
             timeline: self.timeline,
             settings: Arc::clone(&self.settings),
             dedupe_ids: self.dedupe.len(),
+            ids_per_namespace: self.dedupe.is_per_namespace(),
             sequenced_publishers: self.publishers.len(),
             bytes: self.entries_bytes + self.records.bytes(),
             entries: self.entries.clone(),
@@ -194,6 +195,10 @@ impl StateMachine {
                 self.timeline.get_or_insert(timeline);
                 Outcome::Done
             }
+            Command::CountIdsPerNamespace => {
+                self.dedupe.count_per_namespace();
+                Outcome::Done
+            }
             Command::SealSegment => {
                 applied.seal_segment = true;
                 Outcome::Done
@@ -242,7 +247,8 @@ impl StateMachine {
         let mut places_differ = false;
         for event in events.iter() {
             // Without an Id, an event is never a duplicate.
-            match event.given_id.and_then(|id| self.dedupe.find(id)) {
+            let find = |id| self.dedupe.find(id, event.namespace);
+            match event.given_id.and_then(find) {
                 None => fresh += 1,
                 Some(index) => {
                     repeats += 1;
@@ -257,8 +263,13 @@ impl StateMachine {
             }
             return Outcome::Duplicate { index };
         }
-        let report =
-            report_key.and_then(|key| Some((id_hash(key), events.iter().next()?.report()?)));
+        let report = report_key.and_then(|key| {
+            let first = events.iter().next()?;
+            Some((
+                self.dedupe.key(id_hash(key), first.namespace),
+                first.report()?,
+            ))
+        });
         let joined = report
             .as_ref()
             .and_then(|(key, report)| self.reports.join(*key, report));
@@ -271,8 +282,11 @@ impl StateMachine {
             self.index
         });
         // Also remember the Ids of a report that joined an event, so that resending it creates no new event.
-        for id in events.iter().filter_map(|event| event.given_id) {
-            self.dedupe.remember(id, index, time);
+        for event in events.iter() {
+            if let Some(id) = event.given_id {
+                let key = self.dedupe.key(id, event.namespace);
+                self.dedupe.remember(key, index, time);
+            }
         }
         match joined {
             Some(index) => Outcome::Duplicate { index },

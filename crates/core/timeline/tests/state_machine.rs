@@ -698,3 +698,63 @@ fn batch_counts_its_overhead_and_keeps_no_memory_for_duplicates() {
         assert!(counted > reserved + itself, "{counted}");
     }
 }
+
+fn count_ids_per_namespace(machine: &mut StateMachine) {
+    let mut group = CommandGroup::new();
+    group.count_ids_per_namespace();
+    machine.apply(&batch(group, 1)).unwrap();
+}
+
+/// Publishes one event with further fields, and returns whether it became a new frame.
+fn is_new(machine: &mut StateMachine, namespace: &str, fields: &str) -> bool {
+    let json = format!(r#"{{"Topic":"T","Type":"A","Namespace":"{namespace}",{fields}}}"#);
+    publish(machine, &[&[&json]]).frames.is_some()
+}
+
+#[test]
+fn ids_and_report_keys_count_per_namespace() {
+    let mut machine = StateMachine::new(Settings::default());
+    count_ids_per_namespace(&mut machine);
+    for namespace in ["team-a", "team-b", "default", ""] {
+        assert!(is_new(&mut machine, namespace, r#""Id":"1""#));
+        let report = |node| format!(r#""ReportKey":"down","Node":"{namespace}-{node}""#);
+        assert!(is_new(&mut machine, namespace, &report(1)));
+        machine = StateMachine::restore(&machine.snapshot()).unwrap();
+        assert!(!is_new(&mut machine, namespace, r#""Id":"1""#));
+        assert!(!is_new(&mut machine, namespace, &report(2)));
+    }
+    let both = [
+        r#"{"Topic":"T","Type":"A","Namespace":"team-a","Id":"2"}"#,
+        r#"{"Topic":"T","Type":"A","Namespace":"team-b","Id":"2"}"#,
+    ];
+    let index = Index(9);
+    assert_eq!(
+        publish(&mut machine, &[&both, &both]).outcomes,
+        [Outcome::Published { index }, Outcome::Duplicate { index }]
+    );
+}
+
+#[test]
+fn ids_from_before_the_change_stay_recognised_until_they_expire() {
+    let mut machine = StateMachine::new(Settings {
+        dedupe_ids_max: 3,
+        ..Settings::default()
+    });
+    assert!(is_new(&mut machine, "team-a", r#""Id":"old""#));
+    // Earlier versions apply the log in this way.
+    assert!(!is_new(&mut machine, "team-b", r#""Id":"old""#));
+    assert_eq!(machine.snapshot()[0], 1, "they read this snapshot");
+    count_ids_per_namespace(&mut machine);
+    assert!(is_new(&mut machine, "team-a", r#""Id":"new""#));
+    // A second leader may propose the command again.
+    count_ids_per_namespace(&mut machine);
+    let snapshot = machine.snapshot();
+    let mut restored = StateMachine::restore(&snapshot).unwrap();
+    assert_eq!(restored.snapshot(), snapshot);
+    for machine in [&mut machine, &mut restored] {
+        assert!(is_new(machine, "team-b", r#""Id":"new""#));
+        assert!(!is_new(machine, "team-a", r#""Id":"old""#));
+        assert!(is_new(machine, "team-a", r#""Id":"fourth""#));
+        assert!(is_new(machine, "team-a", r#""Id":"old""#));
+    }
+}

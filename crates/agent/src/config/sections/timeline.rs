@@ -3,7 +3,7 @@ use std::time::Duration;
 use tidings_raft::QueueLimits;
 use tidings_timeline::Settings;
 
-use crate::config::formats::{Count, OrAuto, Size, TimeSpan};
+use crate::config::formats::{Count, OrAuto, Size, Switch, TimeSpan};
 use crate::config::setting::{Field, Section, Setting};
 use crate::config::units::{GIB, KIB, MIB, SECOND, TIB, YEAR};
 
@@ -16,6 +16,8 @@ pub struct TimelineConfig {
     pub dedupe_ids_max: u64,
     /// How long an event id is remembered.
     pub dedupe_age: Duration,
+    /// Whether the log stays readable for earlier versions.
+    pub allow_downgrade: bool,
     /// Number of requests in the queue.
     pub queue_groups_max: usize,
     /// Size of the requests in the queue.
@@ -32,6 +34,7 @@ impl Default for TimelineConfig {
             state_bytes_max: None,
             dedupe_ids_max: settings.dedupe_ids_max,
             dedupe_age: Duration::from_secs(settings.dedupe_age_s),
+            allow_downgrade: false,
             queue_groups_max: queue.groups_max,
             queue_bytes_max: queue.bytes_max,
             batch_bytes_max: queue.batch_bytes_max,
@@ -60,13 +63,20 @@ pub(super) static SECTION: Section = Section {
             "timeline.dedupe_ids_max",
             &Field::new(|c| &mut c.timeline.dedupe_ids_max, Count(0..=100_000_000)),
             "Number of event ids that are remembered to detect repeats. A repeated event is not \
-             stored again: its publisher gets the index of the first one. Each id takes 24 bytes \
-             of memory. 0 disables the detection.",
+             stored again: its publisher gets the index of the first one. Each id takes about 100 \
+             bytes of memory. 0 disables the detection.",
         ),
         Setting::reloadable(
             "timeline.dedupe_age",
             &Field::new(|c| &mut c.timeline.dedupe_age, TimeSpan(SECOND..=YEAR)),
             "How long an event id is remembered.",
+        ),
+        Setting::new(
+            "timeline.allow_downgrade",
+            &Field::new(|c| &mut c.timeline.allow_downgrade, Switch),
+            "Keeps the log readable for earlier versions after an upgrade, so that you can return \
+             to one. Meanwhile, event ids and report keys count for the whole timeline instead of \
+             per namespace. Set it on all servers, before the last one is upgraded.",
         ),
         Setting::new(
             "timeline.queue_groups_max",

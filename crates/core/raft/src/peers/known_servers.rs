@@ -29,6 +29,8 @@ pub(crate) struct KnownServer {
 pub(crate) struct SelfReport {
     /// How far its clock was ahead of this server's, in microseconds. `None` for version 1 servers.
     pub clock_ahead: Option<i64>,
+    /// The newest protocol version that it supports.
+    pub version_max: u8,
     pub disk_free: u64,
     pub disk_reserve: u64,
 }
@@ -52,6 +54,7 @@ impl KnownServers {
             http: extension.http.clone(),
             self_report: Some(SelfReport {
                 clock_ahead,
+                version_max: greeting.hello.version_max,
                 disk_free: extension.disk_free,
                 disk_reserve: extension.disk_reserve,
             }),

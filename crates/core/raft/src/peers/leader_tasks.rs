@@ -4,7 +4,7 @@ use openraft::{ChangeMembers, Raft, ReadPolicy};
 use tidings_timeline::{CommandGroup, Settings, TimelineId};
 use tokio::time::{self, MissedTickBehavior};
 
-use super::leadership::Leadership;
+use super::{leadership::Leadership, message::VERSION_IDS_PER_NAMESPACE};
 use crate::{
     machine::{Machine, MachineShared},
     queue::Queue,
@@ -16,7 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// A server with at most this many missing entries counts as caught up.
 const LAG_ENTRIES_MAX: u64 = 16;
 
-/// Background tasks of the leader: create the timeline, record the settings, complete membership changes,
+/// Background tasks of the leader: create the timeline, record the settings, make Ids count per namespace, complete membership changes,
 /// make servers voters once they have caught up, and record new addresses.
 pub(crate) struct LeaderTasks {
     pub leadership: Arc<Leadership>,
@@ -25,6 +25,8 @@ pub(crate) struct LeaderTasks {
     pub queue: Arc<Queue>,
     /// Settings to record when this server first becomes the leader.
     pub settings: Option<Settings>,
+    /// See [`ReplicaConfig::allow_downgrade`](crate::ReplicaConfig::allow_downgrade).
+    pub allow_downgrade: bool,
 }
 
 impl LeaderTasks {
@@ -43,9 +45,12 @@ impl LeaderTasks {
                 if read.await.is_err() {
                     continue;
                 }
+                // Before the timeline exists, so that a new one remembers no Id without its namespace.
+                self.count_ids_per_namespace().await;
                 self.create_timeline().await;
                 self.apply_settings().await;
             }
+            self.count_ids_per_namespace().await;
             self.complete_joint_membership().await;
             self.promote().await;
             self.record_addresses().await;
@@ -61,6 +66,22 @@ impl LeaderTasks {
         group.create_timeline(timeline);
         if self.propose(group).await {
             tracing::info!(%timeline, "timeline created");
+        }
+    }
+
+    /// Makes Ids count per namespace, once every member can apply that command.
+    async fn count_ids_per_namespace(&self) {
+        let local = &self.leadership.local;
+        if self.allow_downgrade
+            || self.machine.view.load().ids_per_namespace
+            || !local.all_members_support(VERSION_IDS_PER_NAMESPACE)
+        {
+            return;
+        }
+        let mut group = CommandGroup::new();
+        group.count_ids_per_namespace();
+        if self.propose(group).await {
+            tracing::debug!("event IDs count per namespace");
         }
     }
 

@@ -18,7 +18,7 @@ use super::{
     memory_budget::MemoryBudget,
     message::{
         DiscoverResponse, DiscoveredServer, Greeting, Hello, HelloExtension, Rejection,
-        RejectionReason, Server, Stage, VERSION_MAX, VERSION_MIN,
+        RejectionReason, Server, Stage, VERSION_IDS_PER_NAMESPACE, VERSION_MAX, VERSION_MIN,
     },
     secure_transport::SecureTransport,
 };
@@ -279,6 +279,24 @@ impl LocalServer {
         self.known_server(id)?.self_report?.clock_ahead
     }
 
+    /// Whether every member has reported that it supports this protocol version.
+    pub fn all_members_support(&self, version: u8) -> bool {
+        let version_max = |id: u64| match id == self.server.id {
+            true => Some(self.version_max),
+            false => Some(self.known_server(id)?.self_report?.version_max),
+        };
+        let mut members = self.members().into_keys();
+        members.all(|id| version_max(id) >= Some(version))
+    }
+
+    /// The oldest protocol version whose servers can apply this server's log.
+    fn version_min(&self) -> u8 {
+        match self.machine.view.load().ids_per_namespace {
+            true => VERSION_IDS_PER_NAMESPACE,
+            false => VERSION_MIN,
+        }
+    }
+
     /// HTTP addresses of all servers. Their own greetings take precedence over the log.
     pub fn http_addresses(&self) -> BTreeMap<u64, String> {
         let recorded = self.peers().into_iter().map(|(id, peer)| (id, peer.http));
@@ -331,7 +349,7 @@ impl LocalServer {
     pub fn greeting(&self) -> Greeting {
         let stage = self.stage();
         let hello = Hello {
-            version_min: VERSION_MIN,
+            version_min: self.version_min(),
             version_max: self.version_max,
             timeline: self.timeline().map(|timeline| timeline.0),
             server: self.server.clone(),
@@ -387,7 +405,17 @@ impl LocalServer {
 
     /// Checks that this server and `peer` have a protocol version in common.
     pub fn check_versions(&self, peer: &str, min: u8, max: u8) -> Result<(), Rejection> {
-        if max >= VERSION_MIN && min <= self.version_max {
+        self.check_versions_from(VERSION_MIN, peer, min, max)
+    }
+
+    fn check_versions_from(
+        &self,
+        own_min: u8,
+        peer: &str,
+        min: u8,
+        max: u8,
+    ) -> Result<(), Rejection> {
+        if max >= own_min && min <= self.version_max {
             return Ok(());
         }
         Err(Rejection {
@@ -395,7 +423,7 @@ impl LocalServer {
             sentence: format!(
                 "{peer} supports versions {min} to {max} of the server protocol, this server {} to {}: \
                  update the older one",
-                VERSION_MIN, self.version_max
+                own_min, self.version_max
             ),
         })
     }
@@ -405,7 +433,12 @@ impl LocalServer {
         let hello = &greeting.hello;
         let reject = |reason, sentence| Err(Rejection { reason, sentence });
         let server = format!("server {} ({})", hello.server.id, hello.server.name);
-        self.check_versions(&server, hello.version_min, hello.version_max)?;
+        self.check_versions_from(
+            self.version_min(),
+            &server,
+            hello.version_min,
+            hello.version_max,
+        )?;
         if hello.server.id == self.server.id {
             return reject(
                 RejectionReason::SameServer,

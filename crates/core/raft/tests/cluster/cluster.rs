@@ -31,6 +31,7 @@ pub struct Server {
     pub dir: TempDir,
     pub name: String,
     pub settings: Option<Settings>,
+    pub allow_downgrade: bool,
     pub disk: DiskLimits,
     pub answer_wait_max: Duration,
     /// Time of its clock, in microseconds since 1970. The clock only changes when a test sets it.
@@ -46,6 +47,7 @@ impl Server {
             dir: tempfile::tempdir().unwrap(),
             name: name.to_owned(),
             settings: None,
+            allow_downgrade: false,
             answer_wait_max: QueueLimits::default().answer_wait_max,
             clock: Arc::new(AtomicI64::new(NOW)),
             disk: DiskLimits {
@@ -82,6 +84,7 @@ impl Server {
         let mut config = ReplicaConfig::new(self.data_dir(), 0, clock);
         config.node_name = self.name.clone();
         config.settings = self.settings.clone();
+        config.allow_downgrade = self.allow_downgrade;
         config.queue.answer_wait_max = self.answer_wait_max;
         config.disk = self.disk.clone();
         config.verify = VerifyHistory::All;

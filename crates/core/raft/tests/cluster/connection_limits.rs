@@ -10,7 +10,7 @@ use tokio::{
 
 use crate::{
     cluster::{Cluster, Server, in_time, publish_one, until},
-    wire::{NEW_SERVER, packet, read_one},
+    wire::{NEW_SERVER_VERSION_3, packet, read_one},
 };
 
 const MIB: usize = 1 << 20;
@@ -30,7 +30,10 @@ fn largest_head() -> Vec<u8> {
 /// Opens a connection and completes the handshake.
 async fn connect_and_greet(address: &str) -> TcpStream {
     let mut stream = TcpStream::connect(address).await.unwrap();
-    stream.write_all(&packet(HELLO, &NEW_SERVER)).await.unwrap();
+    stream
+        .write_all(&packet(HELLO, &NEW_SERVER_VERSION_3))
+        .await
+        .unwrap();
     read_one(&mut stream).await;
     stream
 }
@@ -134,7 +137,10 @@ async fn many_unidentified_connections_do_not_block_members() {
     let mut greeted = Vec::new();
     let refused = loop {
         let mut stream = TcpStream::connect(&address).await.unwrap();
-        stream.write_all(&packet(HELLO, &NEW_SERVER)).await.unwrap();
+        stream
+            .write_all(&packet(HELLO, &NEW_SERVER_VERSION_3))
+            .await
+            .unwrap();
         let answer = String::from_utf8_lossy(&read_one(&mut stream).await).into_owned();
         if answer.contains("from servers outside its cluster") {
             break answer;

@@ -4,13 +4,18 @@ use tokio::{
 };
 
 use crate::{
-    cluster::{Cluster, in_time, publish_one},
-    wire::{NEW_SERVER, NEW_SERVER_VERSION_2, packet, read_one},
+    cluster::{Cluster, Server, in_time, publish_one},
+    wire::{NEW_SERVER, NEW_SERVER_VERSION_3, packet, read_one},
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_messages_get_an_error_and_change_nothing() {
-    let cluster = Cluster::of_three().await;
+    // Otherwise it would reject the greetings of earlier versions.
+    let cluster = Cluster::of(["a", "b", "c"].map(|name| Server {
+        allow_downgrade: true,
+        ..Server::new(name)
+    }))
+    .await;
     publish_one(&cluster.replicas[0], "before").await;
     let http = response_to(&cluster.addresses[0], b"GET / HTTP/1.1\r\nHost: x\r\n\r\n").await;
     assert!(http.contains("not from a tidings server"), "{http}");
@@ -31,7 +36,7 @@ async fn invalid_messages_get_an_error_and_change_nothing() {
 
     // An invalid snapshot offer, and a chunk and an end of a transfer that was never offered.
     let old = packet(1, &NEW_SERVER);
-    let hello = packet(1, &NEW_SERVER_VERSION_2);
+    let hello = packet(1, &NEW_SERVER_VERSION_3);
     let nonsense = packet(20, &[0xff; 40]);
     for kind in [20, 22, 24] {
         let refused =

@@ -1,6 +1,7 @@
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use tidings_raft::MemberRole;
+use tidings_raft::{MemberRole, Replica};
 use tidings_timeline::Outcome;
 
 use crate::cluster::{Cluster, Server, count, in_time, publish, publish_one, put, until};
@@ -18,6 +19,7 @@ async fn three_servers_form_one_cluster_with_identical_history() {
         .map(|r| r.state().timeline)
         .collect();
     assert_eq!(timelines.len(), 1, "created once");
+    assert!(cluster.replicas[0].state().ids_per_namespace);
     for status in &status {
         assert_eq!(status.members.len(), 3);
         assert!(
@@ -101,6 +103,43 @@ async fn forwarded_groups_keep_their_order() {
         last = Some(index);
     }
     cluster.check_identical_histories().await;
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn ids_count_per_namespace_once_the_last_server_is_upgraded() {
+    let mut cluster = Cluster::default();
+    for (name, version) in [("a", None), ("b", None), ("c", Some(2))] {
+        let server = Server::new(name);
+        let first: Vec<String> = cluster.addresses.iter().take(1).cloned().collect();
+        let started = server.try_start(3, &first, |peers| peers.version_max = version);
+        let (replica, address) = started.await.unwrap();
+        cluster.add(server, replica, address);
+    }
+    for replica in &cluster.replicas {
+        in_time("the cluster has formed", replica.ready()).await;
+    }
+    let before = publish_one(&cluster.replicas[0], "before").await;
+    cluster.check_identical_histories().await;
+    let per_namespace = |replica: &Replica| replica.state().ids_per_namespace;
+    assert!(!cluster.replicas.iter().any(per_namespace));
+
+    in_time("shutdown", cluster.replicas[2].shutdown()).await;
+    (cluster.replicas[2], _) = cluster.servers[2].start(3, &cluster.addresses).await;
+    let all = || cluster.replicas.iter().all(per_namespace);
+    until("IDs count per namespace", all).await;
+    assert_eq!(publish_one(&cluster.replicas[2], "before").await, before);
+    cluster.check_identical_histories().await;
+
+    // An old server would stop at the new command, so it cannot join.
+    let late = Server::new("d");
+    let started = late.try_start(3, &cluster.addresses, |peers| peers.version_max = Some(2));
+    let (late, _) = started.await.unwrap();
+    // Longer than several rounds of greetings.
+    let ready = tokio::time::timeout(Duration::from_secs(2), late.ready()).await;
+    assert!(ready.is_err());
+    assert_eq!(cluster.replicas[0].members().len(), 3);
+    in_time("shutdown", late.shutdown()).await;
     cluster.shutdown().await;
 }
 

@@ -360,7 +360,11 @@ async fn new_leader_resumes_a_snapshot_transfer() {
 /// An old server cannot receive a snapshot, so the leader does not send one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn server_without_snapshot_support_waits_for_upgrade() {
-    let mut cluster = start_purging_cluster(4000).await;
+    let mut cluster = Cluster::of(["a", "b", "c"].map(|name| Server {
+        allow_downgrade: true,
+        ..Server::purging(name, 4000)
+    }))
+    .await;
     publish_many(&cluster.replicas[0], "e", 50, 20).await;
     purge_logs(&cluster).await;
     let server = Server::purging("d", 4000);

@@ -6,8 +6,8 @@ use tokio::{io::AsyncReadExt, net::TcpStream};
 /// `bootstrap_expect` 0.
 pub const NEW_SERVER: [u8; 11] = [1, 1, 0, 5, 0, 0, 0, 0, 0, 0, 0];
 
-/// The same greeting from a server that also supports version 2, with an empty extension.
-pub const NEW_SERVER_VERSION_2: [u8; 18] = [1, 2, 0, 5, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
+/// The same greeting from a server that also supports versions 2 and 3, with an empty extension.
+pub const NEW_SERVER_VERSION_3: [u8; 18] = [1, 3, 0, 5, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
 
 /// Reads the next packet and returns its body.
 pub async fn read_one(stream: &mut TcpStream) -> Vec<u8> {
