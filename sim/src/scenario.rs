@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidings_platform::simulated::Rng;
-use tidings_timeline::{RetentionSettings, Settings};
+use tidings_timeline::{BrokerConfig, RetentionSettings, Settings};
 
 use crate::agents::Agents;
 use crate::webhooks::Webhooks;
@@ -56,6 +56,8 @@ pub struct Scenario {
     pub subscribers: usize,
     /// The settings of the timeline.
     pub settings: Settings,
+    /// The limits of the broker: small, so that subscribers reach each of them.
+    pub broker: BrokerConfig,
     /// Bytes of a segment of the Raft log.
     pub log_segment_bytes: u64,
     /// Size of the log at which a snapshot is taken.
@@ -110,6 +112,7 @@ impl Scenario {
                 retention,
                 ..Settings::default()
             },
+            broker: BrokerConfig::default(),
             log_segment_bytes: rng.within(4..40) << 12,
             snapshot_log_bytes: rng.within(16..400) << 10,
             log_entries_kept: rng.within(0..64),
@@ -123,6 +126,14 @@ impl Scenario {
         faults.damage = rng.percent(35);
         scenario.faults = faults;
         scenario.readers = rng.within(0..3) as usize;
+        scenario.broker = BrokerConfig {
+            ring_bytes: 1 << rng.within(10..18),
+            chunk_bytes: 1 << rng.within(8..16),
+            turn_bytes: 1 << rng.within(3..14),
+            hints_max: 1 << rng.within(0..8),
+            history_read_bytes: 1 << rng.within(12..20),
+            ..BrokerConfig::default()
+        };
         scenario
     }
 

@@ -390,6 +390,7 @@ impl Server {
             node_id: 0,
             node_name: self.name.clone(),
             settings: Some(scenario.settings.clone()),
+            allow_downgrade: false,
             queue: QueueLimits::default(),
             disk: DiskLimits {
                 free_reserve: 4 << 20,

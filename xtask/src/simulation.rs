@@ -127,3 +127,19 @@ fn copy_if_changed(from: &Path, to: &Path) -> Result<()> {
     }
     fs::write(to, bytes).with_context(|| format!("cannot write {}", to.display()))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_planted_bug_still_applies() {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+        for patch in patches(&root.join("sim/bugs")).unwrap() {
+            let mut check = Command::new("git");
+            check.args(["apply", "--check"]).arg(&patch);
+            let status = check.current_dir(&root).status().unwrap();
+            assert!(status.success(), "{}", patch.display());
+        }
+    }
+}

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidings_event::{Filter, FrameView, Index, NamespaceSet, TopicSet};
+use tidings_event::{Expression, Filter, FrameView, Index, NamespaceSet, TopicSet};
 use tidings_platform::simulated::Rng;
 use tidings_timeline::SubscriptionError;
 use tokio::time;
@@ -116,11 +116,17 @@ async fn read(
     broker: &Arc<tidings_timeline::Broker>,
     next: &mut u64,
 ) {
-    let topics = match topic {
-        None => TopicSet::everything(),
-        Some(topic) => TopicSet::parse([topic.as_str()]),
+    let (topics, expression) = match topic {
+        None => (TopicSet::everything(), None),
+        // The same frames, found without digests and hints.
+        Some(topic) if *next % 2 == 0 => {
+            let expression = Expression::compile(&format!("Topic == '{topic}'"));
+            let expression = expression.expect("topics are plain words");
+            (TopicSet::everything(), Some(expression))
+        }
+        Some(topic) => (TopicSet::parse([topic.as_str()]), None),
     };
-    let filter = Filter::new(topics, NamespaceSet::All, None);
+    let filter = Filter::new(topics, NamespaceSet::All, expression);
     let mut subscription = broker.subscribe(filter, Index(*next));
     loop {
         match subscription.next().await {
