@@ -31,6 +31,23 @@ pub struct Stream {
     partial: Vec<u8>,
 }
 
+/// The error of a stream that was answered with another status than 200.
+#[derive(Debug)]
+pub struct StreamRejected {
+    /// Status code.
+    pub status: u16,
+    /// The body as text.
+    pub body: String,
+}
+
+impl std::fmt::Display for StreamRejected {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(formatter, "status {}: {}", self.status, self.body)
+    }
+}
+
+impl std::error::Error for StreamRejected {}
+
 /// Connects with the default timeout.
 pub fn connect(address: SocketAddr) -> Result<TcpStream> {
     connect_within(address, IO_TIMEOUT)
@@ -139,7 +156,7 @@ impl Response {
 // === impl Stream ===
 
 impl Stream {
-    /// Opens a chunked stream. Any status except 200 is an error that contains the body.
+    /// Opens a chunked stream. Any status except 200 is a [`StreamRejected`].
     pub fn open(address: SocketAddr, target: &str, headers: &[(&str, &str)]) -> Result<Self> {
         let mut socket = connect(address)?;
         socket.write_all(format!("{}\r\n", head("GET", target, headers)).as_bytes())?;
@@ -152,7 +169,8 @@ impl Stream {
         if status != 200 {
             let mut body = vec![0; header(&headers, "content-length").unwrap_or("0").parse()?];
             reader.read_exact(&mut body)?;
-            bail!("status {status}: {}", String::from_utf8_lossy(&body));
+            let body = String::from_utf8_lossy(&body).into_owned();
+            return Err(StreamRejected { status, body }.into());
         }
         ensure!(
             is_chunked(&headers),

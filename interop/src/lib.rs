@@ -25,7 +25,9 @@ mod tmpfs;
 
 pub use addresses::{unused_address, unused_ip};
 pub use agent::{Agent, AgentOptions, tidings};
-pub use http::{Response, Stream, connect, connect_within, request, request_within};
+pub use http::{
+    Response, Stream, StreamRejected, connect, connect_within, request, request_within,
+};
 pub use missing::{installed_program, missing_requirement, path_from_env, require_root};
 pub use network::{Link, Namespace, NamespaceGuard, Network};
 pub use nomad_cluster::{NomadCluster, NomadOptions, OLDEST_NOMAD};

@@ -42,6 +42,8 @@ usage: cargo xtask COMMAND
   sim --bugs [NAME]         plant each bug of sim/bugs in a copy, and see that it is found
   crash [--rounds N]        kill -9 under load, N times (default: 20)
   cluster [--rounds N]      break three servers and their network under load, N times (default: 10)
+  day [--events N] [--seconds N] [--seed S]
+                            two teams use three servers and a relay; every answer is compared with a model
   dist [--target TRIPLE] [--binary FILE] [--out DIR]
                             build the packages in target/dist/packages
   run [ARGS]                build release and run `tidings agent --dev`
@@ -101,6 +103,7 @@ fn dispatch(arguments: &[String]) -> Result<ExitCode> {
         ("cluster", [flag, rounds]) if flag == "--rounds" => {
             Ok(recipes::cluster(&workspace, number_of(rounds)?))
         }
+        ("day", arguments) => recipes::day(&workspace, arguments),
         ("dist", arguments) => dist::run_command(&workspace, arguments),
         ("run", arguments) => recipes::run(&workspace, arguments),
         _ => bail!("unknown command: {}\n\n{MENU}", arguments.join(" ")),

@@ -71,6 +71,12 @@ pub fn test(workspace: &Workspace) -> ExitCode {
     } else {
         steps.fail("tests", "the build failed, see above");
     }
+    // Alone, because it checks how fast the agents answer.
+    let mut day = Command::new(workspace.target("release/tidings-day"));
+    steps.run(
+        "a day",
+        day.env("TIDINGS_BIN", workspace.tidings("release")),
+    );
     instructions::check(workspace, &mut steps);
     vrl_step(workspace, &mut steps);
     steps.test("ring under loom", &mut loom(workspace, &["--", "loom"]));
@@ -200,6 +206,24 @@ pub fn cluster(workspace: &Workspace, rounds: u32) -> ExitCode {
         steps.test("three servers under load", &mut tests);
     }
     steps.finish()
+}
+
+/// A day in a cluster. `TIDINGS_BIN` names the program; otherwise it is built.
+pub fn day(workspace: &Workspace, arguments: &[String]) -> Result<ExitCode> {
+    let given = std::env::var_os("TIDINGS_BIN").map(std::path::absolute);
+    let program = match given.transpose()? {
+        Some(program) => program,
+        None => {
+            build(workspace, "release", &["tidings"])?;
+            workspace.tidings("release")
+        }
+    };
+    build(workspace, "release", &["tidings-day"])?;
+    replace_by(
+        Command::new(workspace.target("release/tidings-day"))
+            .args(arguments)
+            .env("TIDINGS_BIN", program),
+    )
 }
 
 /// Long fuzzing with cargo-fuzz; the short form on stable is part of [`test()`].

@@ -1,0 +1,117 @@
+//! What the model knows about an event: enough to evaluate every query, in a few bytes.
+
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+/// Jobs of each team. Both teams use the same names.
+pub const JOBS: usize = 1_000;
+
+/// The owner of a token.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Team {
+    /// Reads, publishes and writes in the namespace `shop`.
+    Shop,
+    /// The same in the namespace `data`, and reads events about nodes.
+    Data,
+    /// Has the policy `management`, and publishes events about nodes and volumes.
+    Platform,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Topic {
+    Alert,
+    Allocation,
+    /// Connections to GlusterFS bricks.
+    Client,
+    Deployment,
+    Evaluation,
+    Job,
+    Node,
+    /// Entries of the state.
+    Service,
+}
+
+/// What searches and filters look for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Detail {
+    #[default]
+    None,
+    OutOfMemory,
+    ConnectionRefused,
+    /// An alert with [`RARE_WORD`].
+    RareWord,
+    /// The version of a job.
+    Version(u16),
+}
+
+/// Occurs in about one of 20,000 events.
+pub const RARE_WORD: &str = "wombat";
+
+#[derive(Clone, Copy, Debug)]
+pub struct Fact {
+    pub publisher: Team,
+    pub topic: Topic,
+    /// The job that the key or a filter key names.
+    pub job: Option<u16>,
+    pub detail: Detail,
+    /// Seconds since 1970.
+    pub time: u32,
+    /// See [`digest`].
+    pub digest: u64,
+}
+
+impl Team {
+    pub const ALL: [Team; 3] = [Team::Shop, Team::Data, Team::Platform];
+
+    /// The namespace of its jobs and entries.
+    pub fn namespace(self) -> &'static str {
+        match self {
+            Team::Shop => "shop",
+            Team::Data => "data",
+            Team::Platform => "default",
+        }
+    }
+
+    pub fn may_read(self, fact: &Fact) -> bool {
+        self == Team::Platform
+            || self == fact.publisher
+            || (self, fact.topic) == (Team::Data, Topic::Node)
+    }
+}
+
+impl Topic {
+    pub const ALL: [Topic; 8] = [
+        Topic::Alert,
+        Topic::Allocation,
+        Topic::Client,
+        Topic::Deployment,
+        Topic::Evaluation,
+        Topic::Job,
+        Topic::Node,
+        Topic::Service,
+    ];
+
+    pub fn name(self) -> String {
+        format!("{self:?}")
+    }
+}
+
+impl Fact {
+    pub fn namespace(&self) -> &'static str {
+        match self.topic {
+            Topic::Node => "",
+            _ => self.publisher.namespace(),
+        }
+    }
+}
+
+/// No name is a part of another one, so a search for it finds exactly the events of this job.
+pub fn job_name(job: u16) -> String {
+    const ROLES: [&str; 5] = ["api", "worker", "cache", "cron", "gateway"];
+    format!("{}-j{job:04}", ROLES[usize::from(job) % ROLES.len()])
+}
+
+/// Identifies the content of an event.
+pub fn digest(topic: &str, namespace: &str, key: &str, payload: &str) -> u64 {
+    let texts = [topic, namespace, key, payload].into_iter();
+    texts.fold(0, |seed, text| xxh3_64_with_seed(text.as_bytes(), seed))
+}

@@ -1,0 +1,131 @@
+//! `cargo xtask day`: a day in a cluster, as a test.
+//!
+//! ```text
+//!  publishers ──▶ three servers and a relay ◀── users: streams, pages, rates, state, webhooks, tokens
+//!      │                     ▲                      │
+//!      ▼          monitor: health, memory           ▼
+//!    model ◀──────────────────────────────── compare every answer
+//! ```
+//!
+//! The seed determines the events and what each user asks for, but not the timing. To test a new kind of request, add
+//! a file to `users/` and a row to its `ACTIONS`.
+
+mod cluster;
+mod day;
+mod fact;
+mod generator;
+mod model;
+mod monitor;
+mod publisher;
+mod query;
+mod random;
+mod receiver;
+mod users;
+mod wire;
+
+use std::process::ExitCode;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use clap::Parser;
+
+use crate::day::Day;
+use crate::fact::Team;
+use crate::random::Random;
+
+/// Threads that use the cluster at the same time.
+const USERS: usize = 6;
+/// Restarts of servers, evenly spread over the events.
+const RESTARTS: u64 = 3;
+/// Interval of the lines that show the progress.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Runs three servers and a relay, publishes for two teams, and compares every answer with a model.
+#[derive(Parser)]
+#[command(name = "cargo xtask day")]
+struct Arguments {
+    /// Number of events
+    #[arg(long, default_value_t = 200_000, value_parser = clap::value_parser!(u64).range(10_000..))]
+    events: u64,
+    /// Spread the events over at least this many seconds
+    #[arg(long, default_value_t = 120)]
+    seconds: u64,
+    /// Determines the events and the requests
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+}
+
+fn main() -> ExitCode {
+    let arguments = Arguments::parse();
+    match run(&arguments) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("the day with seed {} failed: {error:#}", arguments.seed);
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn run(arguments: &Arguments) -> Result<()> {
+    let began = Instant::now();
+    let day = &Day::start(arguments.events, Duration::from_secs(arguments.seconds))?;
+    let mut random = Random::new(arguments.seed);
+    thread::scope(|scope| {
+        for agent in 0..cluster::AGENTS {
+            scope.spawn(move || day.attempt("monitor", || monitor::watch(day, agent)));
+        }
+        let mut workers = Vec::new();
+        let mut spawn = |name: &'static str, work: Box<dyn FnOnce(Random) -> Result<()> + Send>| {
+            let random = random.fork();
+            workers.push(scope.spawn(move || day.attempt(name, || work(random))));
+        };
+        for team in Team::ALL {
+            let publish = move |random| publisher::publish(day, team, random);
+            spawn("publisher", Box::new(publish));
+        }
+        for _ in 0..USERS {
+            spawn("user", Box::new(|random| users::act(day, random)));
+        }
+        spawn("restart", Box::new(|random| restart_servers(day, random)));
+        let mut reported = Instant::now();
+        while workers.iter().any(|worker| !worker.is_finished()) {
+            thread::sleep(Duration::from_millis(100));
+            if reported.elapsed() >= PROGRESS_INTERVAL {
+                reported = Instant::now();
+                let seconds = began.elapsed().as_secs();
+                println!("{seconds:>5} s: {} events", day.published());
+            }
+        }
+        day.attempt("at the end", || users::read_everything(day));
+        day.end();
+    });
+    print!("{}", day.report());
+    day.result()?;
+    let missing = users::never_compared(day);
+    ensure!(missing.is_empty(), "never compared: {missing:?}");
+    day.cluster.stop()?;
+    let (events, seconds) = (day.published(), began.elapsed().as_secs());
+    println!("{events} events in {seconds} s; every answer was right");
+    Ok(())
+}
+
+/// Stops the leader, later kills the leader, and then stops any server. Each starts again at once.
+fn restart_servers(day: &Day, mut random: Random) -> Result<()> {
+    for restart in 1..=RESTARTS {
+        while day.published() < day.events * restart / (RESTARTS + 1) {
+            if day.is_over() {
+                return Ok(());
+            }
+            thread::sleep(Duration::from_millis(100));
+        }
+        let kills = restart % 2 == 0;
+        let server = match restart {
+            1 | 2 => day.cluster.leader()?,
+            _ => random.below(cluster::SERVERS),
+        };
+        day.cluster.restart(server, kills)?;
+        day.count("restarts", 0);
+    }
+    Ok(())
+}

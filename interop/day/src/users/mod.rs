@@ -1,0 +1,175 @@
+//! What people do with the timeline while events arrive.
+
+mod connection;
+mod history;
+mod rates;
+mod state;
+mod streams;
+mod tokens;
+mod webhooks;
+
+use std::thread::sleep;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+
+use crate::cluster::{RELAY, SERVERS, name};
+use crate::day::Day;
+use crate::fact::Team;
+use crate::query::Query;
+use crate::random::Random;
+
+/// Pause between the actions of a user.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// One kind of request.
+struct Action {
+    name: &'static str,
+    /// How often users choose it, relative to the others.
+    weight: usize,
+    /// Sends the request and checks the answer. Returns the number of events that it has compared.
+    run: fn(&Visit<'_>, Random) -> Result<usize>,
+}
+
+const ACTIONS: [Action; 8] = [
+    Action {
+        name: "stream",
+        weight: 8,
+        run: streams::follow,
+    },
+    Action {
+        name: "snapshot",
+        weight: 1,
+        run: streams::snapshot,
+    },
+    Action {
+        name: "history",
+        weight: 5,
+        run: history::pages,
+    },
+    Action {
+        name: "rates",
+        weight: 2,
+        run: rates::count,
+    },
+    Action {
+        name: "state",
+        weight: 2,
+        run: state::list,
+    },
+    Action {
+        name: "webhook",
+        weight: 1,
+        run: webhooks::deliver,
+    },
+    Action {
+        name: "revoked token",
+        weight: 1,
+        run: tokens::revoke,
+    },
+    Action {
+        name: "other team's namespace",
+        weight: 1,
+        run: tokens::read_other_team,
+    },
+];
+
+/// Who sends a request, where, and for which events.
+pub struct Visit<'a> {
+    day: &'a Day,
+    agent: usize,
+    caller: Team,
+    /// The team that the request is about.
+    team: Team,
+    query: Query,
+}
+
+/// Runs random actions until all events are published: each at a server and at the relay, with a team's token and with
+/// the management token.
+pub fn act(day: &Day, mut random: Random) -> Result<()> {
+    let weighted = ACTIONS
+        .iter()
+        .flat_map(|action| std::iter::repeat_n(action, action.weight));
+    let weighted: Vec<&Action> = weighted.collect();
+    while !day.is_over() {
+        sleep(PAUSE);
+        let (action, seed) = (random.pick(&weighted), random.bits());
+        let (team, server) = (
+            random.pick(&[Team::Shop, Team::Data]),
+            random.below(SERVERS),
+        );
+        let query = Query::random(team, &mut random);
+        perform(day, action, team, server, &query, seed)?;
+    }
+    Ok(())
+}
+
+fn perform(
+    day: &Day,
+    action: &Action,
+    team: Team,
+    server: usize,
+    query: &Query,
+    seed: u64,
+) -> Result<()> {
+    for agent in [server, RELAY] {
+        for caller in [team, Team::Platform] {
+            let visit = Visit {
+                day,
+                agent,
+                caller,
+                team,
+                query: query.clone(),
+            };
+            let context = || {
+                format!(
+                    "{} of {caller:?} at {}, {}",
+                    action.name,
+                    name(agent),
+                    query.parameters()
+                )
+            };
+            let events = (action.run)(&visit, Random::new(seed)).with_context(context)?;
+            day.count(action.name, events);
+        }
+    }
+    Ok(())
+}
+
+/// When all events are published: runs each action once more, reads the whole timeline, and searches it in vain.
+pub fn read_everything(day: &Day) -> Result<()> {
+    for action in &ACTIONS {
+        perform(day, action, Team::Shop, 0, &Query::everything(), 0)?;
+    }
+    streams::read_everything(day)
+}
+
+/// The actions that have not compared any event. Such a day proves nothing about them.
+pub fn never_compared(day: &Day) -> Vec<&'static str> {
+    let names = ACTIONS.iter().map(|action| action.name);
+    names.filter(|name| day.counted_events(name) == 0).collect()
+}
+
+impl Visit<'_> {
+    /// An index in the past. Recent ones are likelier, but any is possible.
+    fn past_index(&self, random: &mut Random) -> u64 {
+        let newest = self.day.model.read().newest().max(1);
+        let back = match random.percent(70) {
+            true => random.skewed_below(newest as usize),
+            false => random.below(newest as usize),
+        };
+        newest - back as u64
+    }
+
+    /// Sends `GET`, which must succeed.
+    fn get(&self, target: &str) -> Result<tidings_interop::Response> {
+        let response = self.day.cluster.get(self.agent, self.caller, target)?;
+        anyhow::ensure!(
+            response.status == 200,
+            "{target}: {} {}",
+            response.status,
+            response.text()
+        );
+        Ok(response)
+    }
+}

@@ -1,0 +1,107 @@
+//! Events per topic over time.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context, Result, ensure};
+use serde::Deserialize;
+
+use super::Visit;
+use crate::cluster::{SERVERS, wait_for};
+use crate::fact::{Team, Topic};
+use crate::generator::{DAY_SECONDS, rfc3339};
+use crate::random::Random;
+
+const STEPS: usize = 20;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Rates {
+    exact: Vec<bool>,
+    topics: BTreeMap<String, Vec<u64>>,
+}
+
+/// Compares the steps that the response calls exact. Estimates must at least name only topics that the query selects.
+pub fn count(visit: &Visit<'_>, mut random: Random) -> Result<usize> {
+    let day = visit.day;
+    let events_per_step = random.pick(&[30, 100, 100, 3_000]);
+    let step = (u64::from(DAY_SECONDS) * events_per_step / day.events).clamp(1, 120) as u32;
+    let passed = u64::from(DAY_SECONDS) * day.published() / day.events;
+    let from = (day.start + random.below(passed as usize) as u32) / step * step;
+    let counts_up_to = |index: u64| {
+        let mut counts: BTreeMap<Topic, [u64; STEPS]> = BTreeMap::new();
+        let model = day.model.read();
+        let selected = model
+            .events(1..=index)
+            .filter(|(_, fact)| visit.query.selects(visit.caller, fact));
+        for (_, fact) in selected {
+            let steps = counts.entry(fact.topic).or_default();
+            let at = fact
+                .time
+                .checked_sub(from)
+                .map(|seconds| (seconds / step) as usize);
+            if let Some(count) = at.and_then(|at| steps.get_mut(at)) {
+                *count += 1;
+            }
+        }
+        counts
+    };
+
+    // The response counts at least the frames that every server has now, and at most those that exist afterwards.
+    let at_least = counts_up_to(newest_everywhere(visit)?);
+    let (start, end) = (rfc3339(from), rfc3339(from + step * STEPS as u32));
+    let target = format!(
+        "/v1/history/rates?{}&step={step}s&from={start}&to={end}",
+        visit.query.parameters()
+    );
+    let rates: Rates = serde_json::from_slice(&visit.get(&target)?.body)?;
+    day.await_model()?;
+    let at_most = counts_up_to(u64::MAX);
+
+    ensure!(
+        rates.exact.len() == STEPS,
+        "{target} has {} steps",
+        rates.exact.len()
+    );
+    let is_selected = |name: &String| at_most.keys().any(|topic| topic.name() == *name);
+    ensure!(
+        rates.topics.keys().all(is_selected),
+        "{target} names the topics {:?}",
+        rates.topics.keys()
+    );
+    let mut compared = 0;
+    for (topic, most) in &at_most {
+        for step in (0..STEPS).filter(|step| rates.exact[*step]) {
+            let least = at_least.get(topic).map_or(0, |counts| counts[step]);
+            let found = rates
+                .topics
+                .get(&topic.name())
+                .map_or(0, |counts| counts[step]);
+            let most = most[step];
+            ensure!(
+                (least..=most).contains(&found),
+                "{target}: step {step} has {found} events of {topic:?}, not {least} to {most}"
+            );
+            compared += found as usize;
+        }
+    }
+    Ok(compared)
+}
+
+/// A frame that all servers have, and keep after a restart.
+fn newest_everywhere(visit: &Visit<'_>) -> Result<u64> {
+    let newest = visit.day.model.read().newest();
+    for server in 0..SERVERS {
+        wait_for("a server to catch up", || {
+            let status = visit
+                .day
+                .cluster
+                .get(server, Team::Platform, "/v1/status")?
+                .json()?;
+            let has = status["Timeline"]["Newest"]
+                .as_u64()
+                .context("no newest frame")?;
+            Ok((has >= newest).then_some(()))
+        })?;
+    }
+    Ok(newest)
+}

@@ -1,0 +1,106 @@
+//! Requests that must be denied: with a revoked token, and for the events of another team.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, anyhow, ensure};
+
+use super::Visit;
+use super::connection::{Connection, Transport};
+use crate::cluster::{policy_of, wait_for};
+use crate::fact::Team;
+use crate::random::Random;
+
+/// The promised second, and as long again because the processors are saturated.
+const REVOKED_WITHIN: Duration = Duration::from_secs(2);
+/// Streams of each transport that a token opens together.
+const STREAMS: usize = 2;
+
+/// Opens streams with a new token, revokes it, and checks that they end. Returns their number.
+pub fn revoke(visit: &Visit<'_>, _: Random) -> Result<usize> {
+    let Visit {
+        day, agent, caller, ..
+    } = *visit;
+    let cluster = &day.cluster;
+    let token = cluster.create_token(agent, policy_of(caller))?;
+    cluster.await_token(&token)?;
+    let epochs = cluster.epochs();
+    let parameters = format!("namespace={}&topic=Alert&from=now", visit.team.namespace());
+    let open = |transport| Connection::open(cluster, agent, &token.secret, transport, &parameters);
+    let streams = thread::scope(|scope| {
+        let transports = Transport::ALL.repeat(STREAMS).into_iter();
+        let opening: Vec<_> = transports
+            .map(|transport| scope.spawn(move || open(transport)))
+            .collect();
+        let opened = opening.into_iter().map(|thread| {
+            thread
+                .join()
+                .map_err(|_| anyhow!("a reader has panicked"))?
+        });
+        opened.collect::<Result<Vec<_>>>()
+    })?;
+
+    let management = &cluster.token(Team::Platform).secret;
+    let target = format!("/v1/tokens/{}", token.accessor);
+    let status = cluster
+        .send(agent, management, "DELETE", &target, b"")?
+        .status;
+    // 404: the response to an earlier attempt was lost.
+    ensure!(
+        matches!(status, 200 | 204 | 404),
+        "revoking has status {status}"
+    );
+    let revoked = Instant::now();
+    // A server that restarts learns of it later, and a relay without a server cannot ask.
+    let is_in_time = || revoked.elapsed() <= REVOKED_WITHIN || cluster.has_any_restarted(epochs);
+    let count = streams.len();
+    for mut stream in streams {
+        while let Ok(Some(_)) = stream.next_text() {
+            ensure!(is_in_time(), "a stream outlives its token");
+        }
+    }
+    wait_for("a revoked token to be rejected", || {
+        ensure!(
+            is_in_time(),
+            "a revoked token works after {:?}",
+            revoked.elapsed()
+        );
+        let history = format!("/v1/history?namespace={}", visit.team.namespace());
+        let status = cluster
+            .send(agent, &token.secret, "GET", &history, b"")?
+            .status;
+        Ok((status == 403).then_some(()))
+    })?;
+    if !cluster.has_any_restarted(epochs) {
+        day.note_peak(
+            "end of a revoked token, ms".to_owned(),
+            revoked.elapsed().as_millis() as u64,
+        );
+    }
+    Ok(count)
+}
+
+/// Asks for the namespace of the other team, which only the management token may. Returns the number of requests.
+pub fn read_other_team(visit: &Visit<'_>, _: Random) -> Result<usize> {
+    let other = if visit.team == Team::Shop {
+        Team::Data
+    } else {
+        Team::Shop
+    };
+    let expected = if visit.caller == Team::Platform {
+        200
+    } else {
+        403
+    };
+    let paths = ["history", "history/rates", "state/Service"];
+    for path in paths {
+        let target = format!("/v1/{path}?namespace={}&topic=Alert", other.namespace());
+        let status = visit
+            .day
+            .cluster
+            .get(visit.agent, visit.caller, &target)?
+            .status;
+        ensure!(status == expected, "{target} has status {status}");
+    }
+    Ok(paths.len())
+}
