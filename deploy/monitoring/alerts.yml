@@ -147,7 +147,7 @@ groups:
         expr: tidings_certificate_expiry_seconds < 14 * 24 * 3600
         labels: { severity: warning }
         annotations:
-          summary: "The certificate {{ $labels.certificate }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}. Replace the file, and reload the agent."
+          summary: "The certificate {{ $labels.certificate }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}. Replace the file."
 
       - alert: TidingsTlsHandshakesFail
         expr: increase(tidings_http_tls_failures_total[10m]) > 5

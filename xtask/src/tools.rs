@@ -16,8 +16,9 @@ use crate::workspace::Workspace;
 const NEWER_SERF: &str = "github.com/hashicorp/serf/cmd/serf@v0.10.2";
 
 /// Debian's packages that the tests need: path, argument that prints the version, package.
-const PACKAGED: [(&str, &str, &str); 8] = [
+const PACKAGED: [(&str, &str, &str); 9] = [
     ("/usr/sbin/ip", "-Version", "iproute2"),
+    ("/usr/bin/openssl", "version", "openssl"),
     ("/usr/bin/serf", "version", "serf"),
     ("/usr/sbin/glusterd", "--version", "glusterfs-server"),
     ("/usr/sbin/nats-server", "--version", "nats-server"),

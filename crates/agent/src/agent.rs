@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::{Stream, StreamExt};
 use tidings_serf_node::{Pool, StopReason};
+use tidings_tls::ServerTls;
 use tracing::{info, warn};
 
 use crate::certificates::http_tls;
@@ -18,7 +19,7 @@ use crate::listening::Listening;
 use crate::logging::Logging;
 use crate::open_files::raise_open_file_limit;
 use crate::pool::{self, PoolMember};
-use crate::reload::{PendingReload, Reload};
+use crate::reload::{Credential, CredentialFiles, PendingReload, Reload, StartSettings};
 use crate::service_manager::ServiceManager;
 use crate::subsystems::{BoundSubsystems, RunningSubsystems};
 use crate::token::{TokenError, TokenText, configured_token};
@@ -37,6 +38,8 @@ pub struct Agent {
     token: Option<TokenText>,
     logging: Option<Logging>,
     subsystems: BoundSubsystems,
+    credential_files: CredentialFiles,
+    start: StartSettings,
     // Last, so that a temporary directory is removed after everything that uses it.
     data_dir: OpenDataDir,
 }
@@ -47,6 +50,8 @@ pub(crate) struct RunningAgent {
     pub(crate) token: Option<TokenText>,
     pub(crate) logging: Option<Logging>,
     pub(crate) subsystems: RunningSubsystems,
+    pub(crate) credential_files: CredentialFiles,
+    pub(crate) start: StartSettings,
 }
 
 /// A failure that ends the agent, with its reason.
@@ -80,7 +85,9 @@ impl Agent {
                 sentence: conflict.sentence,
             });
         }
-        let token = load_token(&config).map_err(|source| StartError::Token { source })?;
+        let mut credential_files = CredentialFiles::new(&config);
+        let start = StartSettings::read(&config);
+        let mut token = load_token(&config).map_err(|source| StartError::Token { source })?;
         let tls = http_tls(&config.http)?;
         let data_dir =
             OpenDataDir::create(&config.node.data_dir).map_err(|source| StartError::DataDir {
@@ -92,9 +99,29 @@ impl Agent {
         let mut http = config.http.address;
         let mut wait = full_disk::is_full(&config, path).then_some(Duration::ZERO);
         let subsystems = loop {
-            if let Some(wait) = wait {
-                let (token, tls) = (token.as_ref(), tls.clone());
-                http = full_disk::serve_until_space(&config, http, token, tls, path, wait).await?;
+            if let Some(time_min) = wait {
+                let files = credential_files.changed();
+                let served = full_disk::serve_until_space(
+                    &config,
+                    http,
+                    token.as_ref(),
+                    tls.clone(),
+                    path,
+                    time_min,
+                    files,
+                );
+                let changed;
+                (http, changed) = served.await?;
+                for &credential in &changed {
+                    if let Err(reason) =
+                        renew_at_start(credential, &config, &mut token, tls.as_ref())
+                    {
+                        credential_files.report_failure(credential, &reason);
+                    }
+                }
+                if !changed.is_empty() {
+                    continue;
+                }
             }
             let (tls, logging) = (tls.clone(), logging.as_ref());
             let started = BoundSubsystems::start(&config, http, tls, has_token, path, logging);
@@ -122,6 +149,8 @@ impl Agent {
             token,
             logging,
             subsystems,
+            credential_files,
+            start,
             data_dir,
         })
     }
@@ -176,7 +205,8 @@ impl Agent {
         ))
     }
 
-    /// Serves until `shutdown` completes or the agent fails, and applies each configuration from `reload`.
+    /// Serves until `shutdown` completes or the agent fails, and applies each configuration from `reload`. Tokens
+    /// and certificates are read again whenever their files change.
     ///
     /// A clean shutdown transfers the leadership to another server, lets running requests finish within
     /// `http.shutdown_grace`, closes the timeline, and removes `listening.json` and a temporary data directory.
@@ -196,6 +226,8 @@ impl Agent {
             token,
             logging,
             subsystems,
+            credential_files,
+            start,
             data_dir,
         } = self;
         let http = subsystems.listening.http;
@@ -204,6 +236,8 @@ impl Agent {
             config,
             token,
             logging,
+            credential_files,
+            start,
         };
         manager.ready(&format!("listening on {http}"));
         let failure = agent.serve(shutdown, reload).await;
@@ -262,6 +296,11 @@ impl RunningAgent {
                 Some(config) = reload.next(), if pending_reload.is_none() => {
                     pending_reload = self.prepare_reload(&config);
                 }
+                changed = self.credential_files.changed(), if pending_reload.is_none() => {
+                    for credential in changed {
+                        self.renew(credential);
+                    }
+                }
             }
         }
     }
@@ -281,6 +320,30 @@ async fn pool_end(node: Option<Pool>) -> StopReason {
         Some(node) => node.stopped().await,
         None => std::future::pending().await,
     }
+}
+
+/// Renews a credential while the agent waits for space on its disk. Only the HTTP API runs then; the other subsystems
+/// read their files when they start. The error is a sentence.
+fn renew_at_start(
+    credential: Credential,
+    config: &Config,
+    token: &mut Option<TokenText>,
+    tls: Option<&ServerTls>,
+) -> Result<(), String> {
+    match (credential, tls) {
+        (Credential::Token, _) => {
+            *token = load_token(config).map_err(|error| crate::error_chain(&error))?;
+        }
+        (Credential::HttpTls, Some(tls)) => {
+            if let Some(read) =
+                http_tls(&config.http).map_err(|error| crate::error_chain(&error))?
+            {
+                tls.replace(&read);
+            }
+        }
+        _ => {}
+    }
+    Ok(())
 }
 
 /// Reads the configured token, and logs a warning about its file.

@@ -12,7 +12,7 @@ use tracing::warn;
 use crate::config::exposure::is_loopback;
 use crate::config::{Config, HttpConfig, PeersConfig};
 use crate::error::StartError;
-use crate::secret_file::{peers_secrets, read_peers_secrets};
+use crate::secret_file::{peers_secrets_with_marks, read_peers_secrets};
 use crate::token::configured_token;
 
 /// Protocols of the HTTP API over TLS, the preferred one first.
@@ -54,7 +54,8 @@ pub(crate) fn peers_tls(config: &Config) -> Result<Option<PeersTls>, StartError>
         if let Some(warning) = &file.warning {
             warn!("{warning}");
         }
-        let derived = PeersTls::from_secrets(peers_secrets(&file));
+        let secrets = peers_secrets_with_marks(&file, peers);
+        let derived = PeersTls::from_secrets(secrets.iter().map(String::as_str));
         return derived.map(Some).map_err(failed);
     }
     if !is_local_server(config) {
@@ -68,6 +69,13 @@ pub(crate) fn peers_tls(config: &Config) -> Result<Option<PeersTls>, StartError>
     let derived = PeersTls::from_secrets([file.token.as_str()]).map_err(failed)?;
     // Agents only find servers there, and show their own token to the HTTP API.
     Ok(Some(derived.with_open_discovery()))
+}
+
+/// Whether [`peers_tls`] returns certificates.
+pub(crate) fn has_peers_tls(config: &Config) -> bool {
+    has_files(&config.peers)
+        || config.peers.secret_file.is_some()
+        || is_local_server(config) && config.http.token_file.is_some()
 }
 
 /// Whether this is a server that only others on this machine can join.
@@ -93,7 +101,7 @@ fn has_files(peers: &PeersConfig) -> bool {
     peers.tls_cert.is_some()
 }
 
-/// The certificates that can expire. A reload replaces them here too.
+/// The certificates that can expire. A renewal replaces them here too.
 pub(crate) struct PresentedCertificates {
     http: Option<ServerTls>,
     peers: Option<PeersTls>,
@@ -153,7 +161,7 @@ fn warning(section: &str, left: Duration) -> Option<String> {
         days => format!("expires in {days} days"),
     };
     Some(format!(
-        "the certificate of {section}.tls_cert {when}; replace the file, and reload the agent with SIGHUP"
+        "the certificate of {section}.tls_cert {when}; replace the file, which the agent then reads again"
     ))
 }
 

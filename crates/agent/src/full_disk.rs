@@ -15,6 +15,7 @@ use crate::config::Config;
 use crate::error::StartError;
 use crate::http_server::HttpServer;
 use crate::listening::{Listening, ListeningFile};
+use crate::reload::Credential;
 use crate::reserved_port::ReservedPort;
 use crate::service_manager::ServiceManager;
 use crate::token::TokenText;
@@ -60,7 +61,8 @@ fn free_bytes(data_dir: &Path) -> u64 {
 }
 
 /// Serves the stored timeline at `address`, without writing to the disk, until it has space, and at least for
-/// `time_min`. Returns the address, in which a port replaces port 0.
+/// `time_min`, or until `changed` returns credentials that must be read again. Returns the address, in which a port
+/// replaces port 0, and these credentials.
 pub(crate) async fn serve_until_space(
     config: &Config,
     address: SocketAddr,
@@ -68,7 +70,8 @@ pub(crate) async fn serve_until_space(
     tls: Option<ServerTls>,
     data_dir: &Path,
     time_min: Duration,
-) -> Result<SocketAddr, StartError> {
+    changed: impl Future<Output = Vec<Credential>>,
+) -> Result<(SocketAddr, Vec<Credential>), StartError> {
     let unbound = |source| StartError::Listen { address, source };
     let port = ReservedPort::bind(address, config.http.free_port_when_taken).map_err(unbound)?;
     let failed = |source| StartError::Timeline {
@@ -114,12 +117,18 @@ pub(crate) async fn serve_until_space(
     );
     let manager = ServiceManager::from_environment();
     manager.ready("the disk is full: only serving what is stored");
-    tokio::time::sleep(time_min).await;
-    while free_bytes(data_dir) < needed {
-        tokio::time::sleep(MEASURE_INTERVAL).await;
-    }
+    let space = async {
+        tokio::time::sleep(time_min).await;
+        while free_bytes(data_dir) < needed {
+            tokio::time::sleep(MEASURE_INTERVAL).await;
+        }
+    };
+    let changed = tokio::select! {
+        () = space => Vec::new(),
+        changed = changed => changed,
+    };
     // Subscribers reconnect, and continue where they were.
     broker.close();
     http.stop().await;
-    Ok(listening.http)
+    Ok((listening.http, changed))
 }

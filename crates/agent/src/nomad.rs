@@ -86,6 +86,15 @@ impl NomadFollowers {
     }
 }
 
+/// Checks that the followers can use the certificates as they are now.
+pub(crate) fn check_credentials(config: &Config) -> Result<(), tidings_nomad_client::Error> {
+    let clusters = std::iter::once(&config.nomad).chain(config.nomad.clusters.values());
+    for cluster in clusters.filter(|cluster| !cluster.addresses.is_empty()) {
+        Client::new(client_config(cluster, None)?)?;
+    }
+    Ok(())
+}
+
 /// Adds the regions of a cluster. `name` is empty for the cluster in `[nomad]` itself.
 fn add_cluster(
     config: &Config,

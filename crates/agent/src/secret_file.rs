@@ -1,15 +1,14 @@
 //! Files that contain a secret, such as those of the settings `…_file` and systemd's credentials.
 
 use std::fs::{self, Metadata};
-use std::io::{self, ErrorKind};
+use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use tidings_text_file::{BYTE_ORDER_MARK, is_space, read_bytes, read_secret};
+
 use crate::config::exposure::{is_gossip_exposed, is_loopback, is_rpc_exposed};
 use crate::config::{Config, PeersConfig};
-
-/// Largest file, in bytes. A larger one does not contain a secret.
-const FILE_BYTES_MAX: u64 = 64 << 10;
 
 /// Minimum length of the secret that servers share, as for tokens.
 const PEERS_SECRET_CHARS_MIN: usize = 16;
@@ -98,9 +97,30 @@ pub fn check_secret_files(config: &Config) -> Result<Vec<String>, SecretFileErro
 }
 
 /// The secrets in `peers.secret_file`, one a line.
-pub(crate) fn peers_secrets(file: &SecretFile) -> impl Iterator<Item = &str> {
-    let lines = file.secret.lines().map(str::trim);
+fn peers_secrets(file: &SecretFile) -> impl Iterator<Item = &str> {
+    let lines = file.secret.lines().map(|line| line.trim_matches(is_space));
     lines.filter(|line| !line.is_empty())
+}
+
+/// The secrets that a server accepts, the one that it uses first.
+///
+/// Earlier versions count a byte order mark as part of the first secret. To work with them, a server whose file has the
+/// mark uses the secret with it. Every server accepts both forms, so the mark makes no difference.
+pub(crate) fn peers_secrets_with_marks(file: &SecretFile, peers: &PeersConfig) -> Vec<String> {
+    let content = peers.secret_file.as_ref().filter(|path| path.is_file());
+    let content = content
+        .and_then(|path| read_bytes(path).ok())
+        .unwrap_or_default();
+    let has_mark = content.starts_with(BYTE_ORDER_MARK.to_string().as_bytes());
+    let forms = |secret: &str| {
+        let (plain, marked) = (secret.to_owned(), format!("{BYTE_ORDER_MARK}{secret}"));
+        if has_mark {
+            [marked, plain]
+        } else {
+            [plain, marked]
+        }
+    };
+    peers_secrets(file).flat_map(forms).collect()
 }
 
 /// Reads `peers.secret_file`. `None` if it is not set.
@@ -149,10 +169,16 @@ pub(crate) fn read_serf_secrets(config: &Config) -> Result<SerfSecrets, SecretFi
     {
         return Err(SecretFileError::Key { path: path.clone() });
     }
-    let port = is_rpc_exposed(&config.serf).then_some("serf.rpc_addr");
-    let file = &config.serf.rpc_auth_file;
-    secrets.rpc_auth = secrets.read("serf.rpc_auth_file", file, port)?;
+    secrets.rpc_auth = secrets.read_rpc_auth(config)?;
     Ok(secrets)
+}
+
+/// Reads `serf.rpc_auth_file` again. `None` if it is not in use.
+pub(crate) fn read_rpc_auth(config: &Config) -> Result<Option<String>, SecretFileError> {
+    match config.serf.bind {
+        Some(_) => SerfSecrets::default().read_rpc_auth(config),
+        None => Ok(None),
+    }
 }
 
 /// Warnings about files with tokens for Nomad. They are read before each request, so they need not exist yet.
@@ -169,15 +195,11 @@ pub(crate) fn nomad_warnings(config: &Config) -> Vec<String> {
 ///
 /// # Errors
 ///
-/// The file cannot be read. The kind is `InvalidData` if it is too large or not UTF-8.
+/// The file cannot be read. The kind is `InvalidData` if it is too large or not text.
 pub(crate) fn read_secret_file(path: &Path) -> io::Result<SecretFile> {
     let metadata = fs::metadata(path)?;
-    if metadata.len() > FILE_BYTES_MAX {
-        let error = "the file is too large for a secret";
-        return Err(io::Error::new(ErrorKind::InvalidData, error));
-    }
     Ok(SecretFile {
-        secret: fs::read_to_string(path)?.trim().to_owned(),
+        secret: read_secret(path)?,
         warning: permission_warning(path, &metadata),
     })
 }
@@ -193,6 +215,11 @@ fn permission_warning(path: &Path, metadata: &Metadata) -> Option<String> {
 }
 
 impl SerfSecrets {
+    fn read_rpc_auth(&mut self, config: &Config) -> Result<Option<String>, SecretFileError> {
+        let port = is_rpc_exposed(&config.serf).then_some("serf.rpc_addr");
+        self.read("serf.rpc_auth_file", &config.serf.rpc_auth_file, port)
+    }
+
     /// Reads the file of a setting. `exposed_port` is the setting with the address that the secret protects, if other
     /// machines can reach it.
     fn read(
@@ -274,5 +301,19 @@ mod tests {
         // Nothing listens.
         config.serf.bind = None;
         assert!(read_serf_secrets(&config).unwrap().rpc_auth.is_none());
+    }
+
+    #[test]
+    fn peers_accept_a_secret_with_and_without_a_byte_order_mark() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("secret");
+        let mut config = Config::default();
+        config.peers.secret_file = Some(path.clone());
+        let (plain, marked) = ("0123456789abcdef", "\u{feff}0123456789abcdef");
+        for expected in [[plain, marked], [marked, plain]] {
+            fs::write(&path, format!("{}\r\n", expected[0])).unwrap();
+            let file = read_peers_secrets(&config.peers).unwrap().unwrap();
+            assert_eq!(peers_secrets_with_marks(&file, &config.peers), expected);
+        }
     }
 }

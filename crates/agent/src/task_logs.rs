@@ -50,7 +50,7 @@ impl TaskLogs {
 }
 
 fn collector(path: &Path) -> Result<Collector, String> {
-    let text = std::fs::read_to_string(path).map_err(|error| error.to_string())?;
+    let text = tidings_text_file::read_document(path).map_err(|error| error.to_string())?;
     let made = LogsConfig::parse(&text).and_then(|config| {
         let nomad = config.nomad()?;
         Collector::new(config, nomad)

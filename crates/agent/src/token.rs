@@ -2,6 +2,8 @@ use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use tidings_text_file::special_character;
+
 use crate::config::HttpConfig;
 use crate::config::exposure::is_exposed;
 use crate::secret_file::read_secret_file;
@@ -52,6 +54,14 @@ pub enum TokenError {
         path: PathBuf,
         /// What is wrong with it.
         sentence: String,
+    },
+    /// The token contains a character that is invisible or looks like another one.
+    #[error("the token in {} contains {character}; remove it", path.display())]
+    SpecialCharacter {
+        /// The file.
+        path: PathBuf,
+        /// The name of the character.
+        character: String,
     },
     /// The token is not valid in an HTTP header.
     #[error(
@@ -104,19 +114,17 @@ pub fn configured_token(http: &HttpConfig) -> Result<Option<TokenFile>, TokenErr
 ///
 /// If the file cannot be read or does not contain a valid token.
 pub fn read_token(path: &Path) -> Result<TokenFile, TokenError> {
-    let not_header_text = || TokenError::NotHeaderText {
+    let file = read_secret_file(path).map_err(|source| TokenError::Read {
         path: path.to_owned(),
-    };
-    let file = read_secret_file(path).map_err(|source| match source.kind() {
-        io::ErrorKind::InvalidData => not_header_text(),
-        _ => TokenError::Read {
-            path: path.to_owned(),
-            source,
-        },
+        source,
     })?;
     let token = file.secret;
     if !token.chars().all(|c| c.is_ascii_graphic()) {
-        return Err(not_header_text());
+        let path = path.to_owned();
+        return Err(match special_character(&token) {
+            Some(character) => TokenError::SpecialCharacter { path, character },
+            None => TokenError::NotHeaderText { path },
+        });
     }
     if token.len() < TOKEN_CHARS_MIN {
         return Err(TokenError::TooShort {
@@ -164,8 +172,12 @@ mod tests {
         ));
         assert!(matches!(
             read(&"a".repeat(70_000), 0o600),
-            Err(TokenError::NotHeaderText { .. })
+            Err(TokenError::Read { .. })
         ));
+        let error = read("01234567\u{a0}89abcdef", 0o600)
+            .unwrap_err()
+            .to_string();
+        assert!(error.contains("no-break space"), "{error}");
         assert!(matches!(
             read_token(&dir.path().join("absent")),
             Err(TokenError::Read { .. })

@@ -1,23 +1,19 @@
 //! Reads what a file in TOML or JSON describes.
 
-use std::io::Read as _;
-
 use anyhow::Context as _;
 use serde_json::Value;
+use tidings_text_file::{plain_syntax, read_document, read_from};
 
 /// Reads a file; `-` is standard input.
 ///
 /// # Errors
 /// The file cannot be read, or is in another format.
 pub fn read_description(file: &str) -> anyhow::Result<Value> {
-    let mut text = String::new();
-    let read = match file {
-        "-" => std::io::stdin().read_to_string(&mut text).map(drop),
-        _ => std::fs::read_to_string(file).map(|read| text = read),
+    let text = match file {
+        "-" => read_from(std::io::stdin()).and_then(plain_syntax),
+        _ => read_document(file),
     };
-    read.with_context(|| format!("cannot read {file}"))?;
-    // Some editors begin a file with a byte order mark.
-    let text = text.trim_start_matches('\u{feff}');
+    let text = &text.with_context(|| format!("cannot read {file}"))?;
     let parsed = match text.trim_start().starts_with('{') {
         true => serde_json::from_str(text).map_err(anyhow::Error::from),
         false => toml::from_str(text).map_err(anyhow::Error::from),

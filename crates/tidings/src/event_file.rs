@@ -4,11 +4,17 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, Read as _};
 
 use anyhow::Context as _;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
 use tidings_client::LINE_BYTES_MAX;
+use tidings_text_file::{is_space, plain_syntax, utf8};
 use tokio::sync::mpsc;
 
 /// Longest beginning of the input that is examined for its format.
 const BEGINNING_BYTES_MAX: u64 = 64 * 1024;
+
+/// Longest line that can be a heartbeat, in bytes. Longer ones need not be parsed twice.
+const HEARTBEAT_BYTES_MAX: usize = 128;
 
 /// One line of the file, or one event that spans lines.
 #[derive(Debug, PartialEq)]
@@ -35,9 +41,10 @@ pub fn open(source: &str) -> anyhow::Result<(Input, Option<u64>)> {
 }
 
 /// Sends the events of the input until its end, or until the receiver is dropped.
-pub fn read(mut input: Input, lines: &mpsc::Sender<io::Result<Line>>) {
-    let beginning = match read_beginning(&mut input) {
-        Ok(beginning) => beginning,
+pub fn read(input: Input, lines: &mpsc::Sender<io::Result<Line>>) {
+    let opened = utf8(input).and_then(|mut input| Ok((read_beginning(&mut input)?, input)));
+    let (beginning, input) = match opened {
+        Ok(opened) => opened,
         Err(error) => {
             let _ = lines.blocking_send(Err(error));
             return;
@@ -60,16 +67,55 @@ pub fn read(mut input: Input, lines: &mpsc::Sender<io::Result<Line>>) {
     }
 }
 
-/// Reads until the end of the first line that is not blank.
+/// Whether a line has no event: it is blank, or a heartbeat or marker of a recorded stream.
+pub fn has_no_event(line: &str) -> bool {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "PascalCase", deny_unknown_fields)]
+    struct Heartbeat {
+        index: Option<u64>,
+        events: Option<Vec<IgnoredAny>>,
+        #[serde(rename = "Marker")]
+        _marker: Option<IgnoredAny>,
+    }
+    let line = line.trim_matches(is_space);
+    if line.len() > HEARTBEAT_BYTES_MAX || !line.starts_with('{') {
+        return line.is_empty();
+    }
+    match serde_json::from_str(line) {
+        Ok(Heartbeat {
+            index: Some(_),
+            events: Some(events),
+            ..
+        }) => events.is_empty(),
+        Ok(Heartbeat {
+            index: None,
+            events: None,
+            _marker: None,
+        }) => true,
+        _ => false,
+    }
+}
+
+/// Decodes a line or an event.
+fn decode(bytes: Vec<u8>, what: &str) -> Result<String, String> {
+    let text = String::from_utf8(bytes).map_err(|_| {
+        format!("the {what} is not UTF-8, but in another encoding such as Windows-1252; save the file as UTF-8")
+    })?;
+    plain_syntax(text).map_err(|error| error.to_string())
+}
+
+/// Reads until the end of the first line that is neither blank nor a heartbeat.
 fn read_beginning(input: &mut dyn BufRead) -> io::Result<Vec<u8>> {
     let mut beginning = Vec::new();
     let mut input = input.take(BEGINNING_BYTES_MAX);
-    while beginning.trim_ascii().is_empty() {
-        if input.read_until(b'\n', &mut beginning)? == 0 {
-            break;
+    loop {
+        let start = beginning.len();
+        if input.read_until(b'\n', &mut beginning)? == 0
+            || !has_no_event(&String::from_utf8_lossy(&beginning[start..]))
+        {
+            return Ok(beginning);
         }
     }
-    Ok(beginning)
 }
 
 /// Whether the input is an array of events, or an event that continues on the next line.
@@ -79,9 +125,10 @@ fn spans_lines(beginning: &[u8]) -> bool {
         scan.push(*byte);
     }
     let continues = scan.depth > 0 && !scan.in_string && beginning.ends_with(b"\n");
-    match beginning.trim_ascii_start().first() {
-        Some(b'[') => true,
-        Some(b'{') => continues,
+    let beginning = String::from_utf8_lossy(beginning);
+    match beginning.chars().find(|it| !is_space(*it)) {
+        Some('[') => true,
+        Some('{') => continues,
         _ => false,
     }
 }
@@ -109,7 +156,7 @@ fn read_line(input: &mut dyn BufRead, number: u64, bytes_max: usize) -> io::Resu
             text,
         }));
     }
-    let text = String::from_utf8(text).map_err(|_| "the line is not UTF-8".to_owned());
+    let text = decode(text, "line");
     Ok(Some(Line {
         number,
         bytes,
@@ -180,6 +227,7 @@ impl JsonValues {
                 Some(b'[') if !self.in_array => self.in_array = true,
                 Some(b']') if self.in_array => self.in_array = false,
                 Some(b'{') => break,
+                Some(first @ 0xc2..) if self.read_is_space(first, input)? => {}
                 Some(_) => {
                     let reason =
                         "this is not an event, which is a JSON object; nothing after it was read";
@@ -194,7 +242,7 @@ impl JsonValues {
         };
         let text = match text.len() > bytes_max {
             true => Err(format!("the event is longer than {bytes_max} bytes")),
-            false => String::from_utf8(text).map_err(|_| "the event is not UTF-8".to_owned()),
+            false => decode(text, "event"),
         };
         let bytes = self.bytes;
         Ok(Some(Line {
@@ -234,6 +282,15 @@ impl JsonValues {
             (previous, after_space) = (byte, false);
         }
         Ok(Some(text))
+    }
+
+    /// Reads the rest of a character of several bytes, and returns whether it is a space.
+    fn read_is_space(&mut self, first: u8, input: &mut dyn BufRead) -> io::Result<bool> {
+        let mut bytes = vec![first];
+        for _ in 1..first.leading_ones() {
+            bytes.extend(self.read_byte(input)?);
+        }
+        Ok(String::from_utf8_lossy(&bytes).chars().all(is_space))
     }
 
     fn read_byte(&mut self, input: &mut dyn BufRead) -> io::Result<Option<u8>> {
@@ -290,7 +347,9 @@ mod tests {
         let lines = lines(b"{}\n\n\xff\nlast");
         assert_eq!(lines[0], (1, Ok("{}\n".to_owned())));
         assert_eq!(lines[1], (2, Ok("\n".to_owned())));
-        assert_eq!(lines[2], (3, Err("the line is not UTF-8".to_owned())));
+        assert!(
+            matches!(&lines[2], (3, Err(reason)) if reason.starts_with("the line is not UTF-8"))
+        );
         assert_eq!(lines[3], (4, Ok("last".to_owned())));
     }
 

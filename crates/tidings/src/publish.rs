@@ -1,6 +1,5 @@
 //! `tidings publish`: publishes one event, or many from a file.
 
-use std::io::Read as _;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -9,6 +8,7 @@ use clap::Args;
 use serde_json::value::RawValue;
 use tidings_client::{Client, ClientConfig, Transaction};
 use tidings_event::OwnedNewEvent;
+use tidings_text_file::{plain_syntax, read, read_from};
 use ulid::Ulid;
 
 use crate::failure::UsageError;
@@ -16,10 +16,6 @@ use crate::interrupt::Interrupt;
 use crate::output::{self, Format, OutputArgs};
 use crate::printable::printable;
 use crate::publish_lines;
-
-/// Largest payload that is read from a file or standard input, in bytes. The agent's own limit is lower; this one
-/// keeps a wrong file from filling the memory.
-const PAYLOAD_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// How long to retry a single event, which a person waits for.
 const RETRY_TIME_ONE: Duration = Duration::from_secs(5);
@@ -67,7 +63,7 @@ pub struct PublishArgs {
     pub id: Option<String>,
     /// Publish each line of this file, or of standard input (-): an event as a JSON object, or
     /// {"Events":[…]} for several events under one index. Indented objects and an array of them
-    /// are read too
+    /// are read too, and the heartbeats of a recorded stream are skipped
     #[arg(long, value_name = "FILE|-")]
     pub ndjson: Option<String>,
     /// How many seconds to retry while the agent is unreachable or overloaded
@@ -146,27 +142,15 @@ fn build_event(args: PublishArgs, namespace: Option<&str>) -> anyhow::Result<Own
 
 /// Reads a JSON object from the command line, from `@FILE`, or from standard input for `-`.
 pub fn read_payload(argument: &str) -> anyhow::Result<Box<RawValue>> {
-    let (text, origin) = match argument {
-        "-" => {
-            let mut text = String::new();
-            std::io::stdin()
-                .lock()
-                .take(PAYLOAD_BYTES_MAX)
-                .read_to_string(&mut text)
-                .context("cannot read standard input")?;
-            (text, "standard input".to_owned())
-        }
-        file if file.starts_with('@') => {
-            let path = &file[1..];
-            let mut text = String::new();
-            std::fs::File::open(path)
-                .and_then(|file| file.take(PAYLOAD_BYTES_MAX).read_to_string(&mut text))
-                .with_context(|| format!("cannot read {path}"))?;
-            (text, path.to_owned())
-        }
-        text => (text.to_owned(), "the command line".to_owned()),
+    let (text, origin) = match argument.strip_prefix('@') {
+        Some(path) => (read(path), path),
+        None if argument == "-" => (read_from(std::io::stdin()), "standard input"),
+        None => (Ok(argument.to_owned()), "the command line"),
     };
-    parse_payload(&text, &origin).map_err(Into::into)
+    let text = text.with_context(|| format!("cannot read {origin}"))?;
+    let text = plain_syntax(text)
+        .map_err(|error| UsageError::new(format!("invalid JSON from {origin}: {error}")))?;
+    parse_payload(&text, origin).map_err(Into::into)
 }
 
 /// Requires an object or null, and keeps the text unchanged.

@@ -139,7 +139,10 @@ async fn submit_lines(
                 return;
             }
         };
-        if text.as_ref().is_ok_and(|text| text.trim().is_empty()) {
+        if text
+            .as_ref()
+            .is_ok_and(|text| event_file::has_no_event(text))
+        {
             continue;
         }
         let transaction = text.and_then(|text| {

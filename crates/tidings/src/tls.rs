@@ -151,7 +151,7 @@ pub fn run(verb: TlsVerb) -> anyhow::Result<ExitCode> {
             let dir = absolute(&args.create.dir)?;
             let [certificate, key] = [AUTHORITY, AUTHORITY_KEY].map(|name| {
                 let file = dir.join(name);
-                std::fs::read_to_string(&file).with_context(|| {
+                tidings_text_file::read(&file).with_context(|| {
                     format!(
                         "cannot read {}; create an authority with `tidings tls init`, or name its directory \
                          with --dir",

@@ -91,8 +91,9 @@ pub async fn run(
 }
 
 fn read_head(file: &Path) -> anyhow::Result<HistoryHead> {
-    let text = std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
-    serde_json::from_slice(&text).map_err(|error| {
+    let text = tidings_text_file::read_document(file)
+        .with_context(|| format!("cannot read {}", file.display()))?;
+    serde_json::from_str(&text).map_err(|error| {
         let file = file.display();
         let text = format!("{file} is not the output of `tidings verify --head`: {error}");
         UsageError::new(text).into()

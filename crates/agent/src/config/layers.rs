@@ -170,7 +170,7 @@ struct Loading {
 
 impl Loading {
     fn add_file(&mut self, path: &Path) -> Result<(), ConfigError> {
-        let text = std::fs::read_to_string(path).map_err(|source| ConfigError::Read {
+        let text = tidings_text_file::read_document(path).map_err(|source| ConfigError::Read {
             path: path.to_owned(),
             source,
         })?;
@@ -196,7 +196,7 @@ impl Loading {
             Ok(()) => {
                 self.origins.insert(setting.name.to_owned(), origin);
             }
-            Err(sentence) => self.problems.push(origin.problem(sentence)),
+            Err(sentence) => self.problems.push(origin.problem(raw.explain(sentence))),
         }
     }
 
@@ -216,7 +216,7 @@ impl Loading {
                 self.origins
                     .insert(nomad_clusters::CLUSTERS.to_owned(), origin);
             }
-            Err(sentence) => self.problems.push(origin.problem(sentence)),
+            Err(sentence) => self.problems.push(origin.problem(raw.explain(sentence))),
         }
     }
 

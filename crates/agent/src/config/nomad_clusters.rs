@@ -1,5 +1,6 @@
 //! `[nomad.clusters.NAME]`: most settings of `[nomad]`, again for each further cluster.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use crate::config::conflicts::Conflict;
@@ -52,6 +53,21 @@ pub(crate) fn parse(
         Some(rest) => format!("{}{rest}", full_name(cluster, setting)),
         None => problem,
     })
+}
+
+/// The full names of the settings that differ, or that of a cluster which only one configuration has.
+pub(crate) fn changed_settings(before: &Config, after: &Config) -> Vec<String> {
+    let (before, after) = (&before.nomad.clusters, &after.nomad.clusters);
+    let names: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
+    let changes_of = |name: &String| match (before.get(name), after.get(name)) {
+        (Some(before), Some(after)) => {
+            let (before, after) = (config_of(before.clone()), config_of(after.clone()));
+            let changed = cluster_settings().filter(|it| it.to_toml(&before) != it.to_toml(&after));
+            changed.map(|setting| full_name(name, setting)).collect()
+        }
+        _ => vec![format!("{CLUSTERS}.{name}")],
+    };
+    names.into_iter().flat_map(changes_of).collect()
 }
 
 /// A configuration with the cluster in the place of `[nomad]`, where the settings find it.

@@ -2,8 +2,8 @@
 
 use crate::config::Config;
 use crate::config::conflicts::conflicts;
-use crate::config::nomad_clusters::CLUSTERS;
-use crate::config::setting::settings;
+use crate::config::nomad_clusters;
+use crate::config::setting::{Setting, settings};
 
 /// The running configuration with the new values that need no restart.
 #[derive(Debug)]
@@ -12,7 +12,7 @@ pub(crate) struct MergedConfig {
     /// The changed settings that are in `config`.
     pub(crate) applied: Vec<&'static str>,
     /// The changed settings that are not in `config`, because they need a restart.
-    pub(crate) needs_restart: Vec<&'static str>,
+    pub(crate) needs_restart: Vec<String>,
 }
 
 /// Merges `wanted` into `running`.
@@ -35,16 +35,30 @@ pub(crate) fn merge(running: &Config, wanted: &Config) -> Result<MergedConfig, S
             setting.field.copy(wanted, &mut merged.config);
             merged.applied.push(setting.name);
         } else {
-            merged.needs_restart.push(setting.name);
+            merged.needs_restart.push(setting.name.to_owned());
         }
     }
-    if running.nomad.clusters != wanted.nomad.clusters {
-        merged.needs_restart.push(CLUSTERS);
-    }
+    merged
+        .needs_restart
+        .extend(nomad_clusters::changed_settings(running, wanted));
     match conflicts(&merged.config).first() {
         Some(conflict) => Err(conflict.sentence.clone()),
         None => Ok(merged),
     }
+}
+
+/// The changed settings among the limits that apply to all sources of events.
+pub(crate) fn changed_event_limits(before: &Config, after: &Config) -> Vec<&'static str> {
+    let is_changed = |setting: &&Setting| {
+        let mut changed = before.clone();
+        setting.field.copy(after, &mut changed);
+        changed.limits.event != before.limits.event
+            || changed.limits.line_bytes != before.limits.line_bytes
+    };
+    settings()
+        .filter(is_changed)
+        .map(|setting| setting.name)
+        .collect()
 }
 
 #[cfg(test)]
@@ -75,8 +89,12 @@ mod tests {
         );
         assert_eq!(
             merged.needs_restart,
-            ["node.name", "broker.ring_bytes", CLUSTERS]
+            ["node.name", "broker.ring_bytes", "nomad.clusters.berlin"]
         );
+        let mut next = wanted.clone();
+        next.nomad.clusters.get_mut("berlin").unwrap().token = Some("new".to_owned());
+        let changed = merge(&wanted, &next).unwrap().needs_restart;
+        assert_eq!(changed, ["nomad.clusters.berlin.token"]);
         assert_eq!(merged.config.node.name, running.node.name);
         assert_eq!(merged.config.log.level, LogLevel::Debug);
         assert_eq!(merged.config.retention.frames, Some(5));
@@ -125,7 +143,7 @@ mod tests {
             let (applied, needs_restart) = if setting.is_reloadable {
                 (vec![setting.name], vec![])
             } else {
-                (vec![], vec![setting.name])
+                (vec![], vec![setting.name.to_owned()])
             };
             assert_eq!(
                 (merged.applied, merged.needs_restart),

@@ -3,6 +3,8 @@
 //! Configuration files, environment variables, flags, `config check`, the sample file and the reference page all
 //! use this table, so that none of them can omit a setting.
 
+use tidings_text_file::special_character;
+
 use crate::config::Config;
 use crate::config::formats::ValueFormat;
 use crate::config::sections::SECTIONS;
@@ -137,6 +139,23 @@ impl Setting {
     /// The value in TOML.
     pub(crate) fn to_toml(&self, config: &Config) -> String {
         self.field.to_toml(config)
+    }
+}
+
+// === impl RawValue ===
+
+impl RawValue {
+    /// Adds the cause to a sentence that rejects this value, if the user cannot see it.
+    pub(crate) fn explain(&self, sentence: String) -> String {
+        let character = match self {
+            RawValue::Text(text) | RawValue::Untyped(text) => special_character(text),
+            RawValue::Texts(texts) => special_character(&texts.concat()),
+            _ => None,
+        };
+        match character {
+            Some(character) => format!("{sentence}; the value contains {character}"),
+            None => sentence,
+        }
     }
 }
 

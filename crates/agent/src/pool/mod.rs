@@ -159,6 +159,13 @@ impl PoolMember {
         Ok(())
     }
 
+    /// Replaces the secret of the RPC, if a file provides one.
+    pub(crate) fn replace_rpc_auth(&self, secret: Option<&str>) {
+        if let Some(secret) = secret {
+            self.agent.replace_rpc_auth(secret);
+        }
+    }
+
     /// Leaves the pool, and waits until the pending changes and this departure are recorded.
     pub(crate) async fn leave(mut self) {
         self.agent.leave().await;

@@ -202,7 +202,12 @@ pub(crate) struct ReloadableSettings {
 
 /// Reads the settings that a reload applies. The error is a sentence.
 pub(crate) fn reloadable_settings(config: &Config) -> Result<ReloadableSettings, String> {
-    let settings = serf_settings(config, Path::new(""))?;
+    let mut settings = serf_settings(config, Path::new(""))?;
+    if !settings.role.is_empty() {
+        settings
+            .tags
+            .insert("role".to_owned(), settings.role.clone());
+    }
     let handlers = settings.event_handlers.iter().map(|text| text.parse());
     let handlers = handlers.collect::<Result<_, tidings_event_handlers::HandlerSpecError>>();
     let tags = settings.tags.iter();

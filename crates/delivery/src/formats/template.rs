@@ -59,7 +59,18 @@ impl TemplateEncoder {
             environment.set_formatter(write_json);
         }
         let added = environment.add_template_owned(TEMPLATE.to_owned(), text.clone());
-        added.map_err(|error| format!("invalid template: {}", described(&error)))?;
+        added.map_err(|error| {
+            let line = error
+                .line()
+                .and_then(|it| text.lines().nth(it.saturating_sub(1)));
+            let cause = line.and_then(tidings_text_file::special_character);
+            let cause = cause.map(|it| format!("; the line contains {it}"));
+            format!(
+                "invalid template: {}{}",
+                described(&error),
+                cause.unwrap_or_default()
+            )
+        })?;
         Ok(TemplateEncoder {
             environment,
             content_type,

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::{Bytes, BytesMut};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue};
+use reqwest::header::HeaderMap;
 use reqwest::{Method, RequestBuilder, Response, Url};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -18,8 +18,8 @@ use crate::config::ClientConfig;
 use crate::discovery::discovered_url;
 use crate::discovery_schedule::DiscoverySchedule;
 use crate::error::{ClientError, ConfigError, Tried};
-use crate::http_clients::{HttpClients, HttpSettings};
-use crate::tls::{self, TlsConfig};
+use crate::http_clients::HttpClients;
+use crate::tls::TlsConfig;
 
 /// Size limit of a response that is read into memory. Lists are split into pages far below it.
 pub(crate) const RESPONSE_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -94,23 +94,7 @@ impl Client {
     pub fn with_tls(config: ClientConfig, tls: TlsConfig) -> Result<Self, ConfigError> {
         let addresses = Addresses::new(&config.addresses).ok_or(ConfigError::NoAddress)?;
         let has_tls = config.addresses.iter().any(|url| url.scheme() == "https");
-        let loaded_tls = match has_tls {
-            true => tls.load()?,
-            false => tls::unused(),
-        };
-        let mut headers = HeaderMap::new();
-        if let Some(token) = &config.token {
-            let mut value = HeaderValue::try_from(format!("Bearer {}", token.secret()))
-                .map_err(|_| ConfigError::Token)?;
-            value.set_sensitive(true);
-            headers.insert(AUTHORIZATION, value);
-        }
-        let settings = HttpSettings {
-            headers,
-            connect_timeout: config.connect_timeout,
-            tls: loaded_tls,
-        };
-        let http = HttpClients::new(settings, tls.server_name.as_deref())?;
+        let http = HttpClients::new(&config, has_tls.then_some(&tls))?;
         Ok(Self {
             inner: Arc::new(Inner {
                 http,

@@ -2,12 +2,12 @@
 
 use std::env;
 use std::fmt;
-use std::fs::File;
-use std::io::Read as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use reqwest::Url;
+use tidings_text_file::{Watched, read_secret, special_character};
 
 use crate::error::ConfigError;
 use crate::lines::LINE_BYTES_MAX;
@@ -15,12 +15,16 @@ use crate::lines::LINE_BYTES_MAX;
 /// Default address of an agent.
 pub const DEFAULT_ADDRESS: &str = "http://127.0.0.1:7480";
 
-/// Largest token file in bytes. A larger file contains something else.
-const TOKEN_FILE_BYTES_MAX: u64 = 64 << 10;
+/// A secret for the header `Authorization: Bearer …`. Its `Debug` output hides it. Tokens are equal if their current
+/// secrets are.
+#[derive(Clone)]
+pub struct Token(TokenSource);
 
-/// A secret for the header `Authorization: Bearer …`. Its `Debug` output hides it.
-#[derive(Clone, PartialEq, Eq)]
-pub struct Token(String);
+#[derive(Clone)]
+enum TokenSource {
+    Text(Arc<str>),
+    File(PathBuf, Arc<Watched<Arc<str>>>),
+}
 
 impl Token {
     /// Creates a token.
@@ -30,33 +34,58 @@ impl Token {
     /// contain.
     pub fn new(secret: impl Into<String>) -> Result<Self, ConfigError> {
         let secret = secret.into();
-        if secret.is_empty() || !secret.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err(ConfigError::Token);
+        match is_token(&secret) {
+            true => Ok(Self(TokenSource::Text(secret.into()))),
+            false => Err(ConfigError::Token),
         }
-        Ok(Self(secret))
     }
 
     /// Reads a token from a file. White space around it is ignored.
+    ///
+    /// Each request uses the token that the file contains at that moment, so another program can renew it. While the
+    /// file is missing or invalid, requests use the previous token.
     ///
     /// # Errors
     /// [`ConfigError::File`]: the file is unreadable, or does not contain a token.
     pub fn from_file(path: impl AsRef<Path>) -> Result<Self, ConfigError> {
         let path = path.as_ref();
-        let unusable = |reason: String| ConfigError::File {
-            path: path.to_owned(),
-            reason,
-        };
-        let mut text = String::new();
-        File::open(path)
-            .and_then(|file| file.take(TOKEN_FILE_BYTES_MAX).read_to_string(&mut text))
-            .map_err(|error| unusable(error.to_string()))?;
-        Self::new(text.trim()).map_err(|error| unusable(error.to_string()))
+        let secret = Watched::new(vec![path.to_owned()], Duration::ZERO, || read_token(path))?;
+        Ok(Self(TokenSource::File(path.to_owned(), Arc::new(secret))))
     }
 
-    pub(crate) fn secret(&self) -> &str {
-        &self.0
+    /// The current secret.
+    pub(crate) fn secret(&self) -> Arc<str> {
+        match &self.0 {
+            TokenSource::Text(secret) => Arc::clone(secret),
+            TokenSource::File(path, secret) => secret.current(|| read_token(path)),
+        }
     }
 }
+
+fn is_token(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic())
+}
+
+fn read_token(path: &Path) -> Result<Arc<str>, ConfigError> {
+    let reason = match read_secret(path) {
+        Ok(secret) if is_token(&secret) => return Ok(secret.into()),
+        Ok(secret) => match special_character(&secret) {
+            Some(character) => format!("the token contains {character}; remove it"),
+            None => ConfigError::Token.to_string(),
+        },
+        Err(error) => error.to_string(),
+    };
+    let path = path.to_owned();
+    Err(ConfigError::File { path, reason })
+}
+
+impl PartialEq for Token {
+    fn eq(&self, other: &Token) -> bool {
+        self.secret() == other.secret()
+    }
+}
+
+impl Eq for Token {}
 
 impl fmt::Debug for Token {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -262,7 +291,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("token");
         std::fs::write(&file, "  hush\n").unwrap();
-        assert_eq!(Token::from_file(&file).unwrap().secret(), "hush");
+        assert_eq!(&*Token::from_file(&file).unwrap().secret(), "hush");
         for text in ["", "hush hush", "hush\u{e9}"] {
             std::fs::write(&file, text).unwrap();
             let error = Token::from_file(&file).unwrap_err().to_string();

@@ -3,20 +3,25 @@
 //! A TLS handshake asks for the certificate of a name (SNI), and reqwest takes that name from the URL. If the
 //! certificates of the servers have another name than the addresses, requests use a URL with that name, and a client
 //! that connects to the real host.
+//!
+//! The clients contain the token and the certificates, so they are replaced when the files of those change.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
-use reqwest::header::{HOST, HeaderMap, HeaderValue};
+use reqwest::header::{AUTHORIZATION, HOST, HeaderMap, HeaderValue};
 use reqwest::{ClientBuilder, Method, RequestBuilder, Url};
+use tidings_text_file::Watched;
 use tokio_rustls::rustls;
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use crate::addresses::ADDRESSES_MAX;
+use crate::config::{ClientConfig, Token};
 use crate::error::ConfigError;
+use crate::tls::{self, TlsConfig};
 
 /// Interval of TCP keepalive probes. They detect a server that vanished during a request without heartbeats, such as a
 /// blocking query or pipelined publishing.
@@ -26,33 +31,101 @@ const TCP_KEEPALIVE: Duration = Duration::from_secs(15);
 /// with that.
 const IDLE_CONNECTION_MAX: Duration = Duration::from_secs(5);
 
-/// What all HTTP clients have in common.
+/// Shortest time between two checks whether the files for TLS have changed. A directory can have hundreds of them.
+const TLS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The HTTP clients of one [`Client`](crate::Client).
 #[derive(Debug)]
-pub(crate) struct HttpSettings {
-    pub(crate) headers: HeaderMap,
-    pub(crate) connect_timeout: Duration,
-    pub(crate) tls: rustls::ClientConfig,
+pub(crate) struct HttpClients {
+    token: Option<Token>,
+    tls_files: TlsConfig,
+    tls: Watched<Arc<rustls::ClientConfig>>,
+    current: Mutex<Arc<Clients>>,
+}
+
+impl HttpClients {
+    /// `tls` is `None` if no address needs it.
+    pub(crate) fn new(
+        config: &ClientConfig,
+        tls: Option<&TlsConfig>,
+    ) -> Result<HttpClients, ConfigError> {
+        let tls_files = tls.cloned().unwrap_or_default();
+        let load = || {
+            tls.map_or_else(|| Ok(tls::unused()), TlsConfig::load)
+                .map(Arc::new)
+        };
+        let tls = Watched::new(tls_files.paths(), TLS_CHECK_INTERVAL, load)?;
+        let settings = HttpSettings {
+            authorization: config.token.as_ref().and_then(authorization),
+            connect_timeout: config.connect_timeout,
+            tls: tls.current(load),
+        };
+        let clients = Clients::new(settings, tls_files.server_name.as_deref())?;
+        Ok(HttpClients {
+            token: config.token.clone(),
+            tls_files,
+            tls,
+            current: Mutex::new(Arc::new(clients)),
+        })
+    }
+
+    pub(crate) fn request(&self, method: Method, url: Url) -> RequestBuilder {
+        self.current().request(method, url)
+    }
+
+    /// The clients with the current token and certificates. Running requests keep their connections.
+    fn current(&self) -> Arc<Clients> {
+        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let authorization = self.token.as_ref().and_then(authorization);
+        let tls = self.tls.current(|| self.tls_files.load().map(Arc::new));
+        let used = &current.settings;
+        if used.authorization != authorization || !Arc::ptr_eq(&used.tls, &tls) {
+            let mut settings = used.clone();
+            (settings.authorization, settings.tls) = (authorization, tls);
+            match Clients::new(settings, self.tls_files.server_name.as_deref()) {
+                Ok(clients) => *current = Arc::new(clients),
+                Err(error) => tracing::warn!(%error, "cannot use the new token or certificates"),
+            }
+        }
+        Arc::clone(&current)
+    }
+}
+
+/// Never `None`: a token has only characters that a header allows.
+fn authorization(token: &Token) -> Option<HeaderValue> {
+    let mut value = HeaderValue::try_from(format!("Bearer {}", token.secret())).ok()?;
+    value.set_sensitive(true);
+    Some(value)
+}
+
+/// What all HTTP clients have in common.
+#[derive(Clone, Debug)]
+struct HttpSettings {
+    authorization: Option<HeaderValue>,
+    connect_timeout: Duration,
+    tls: Arc<rustls::ClientConfig>,
 }
 
 impl HttpSettings {
     fn builder(&self) -> ClientBuilder {
+        let headers = self.authorization.clone().map(|it| (AUTHORIZATION, it));
         reqwest::Client::builder()
             .user_agent(concat!("tidings/", env!("CARGO_PKG_VERSION")))
-            .default_headers(self.headers.clone())
+            .default_headers(HeaderMap::from_iter(headers))
             .connect_timeout(self.connect_timeout)
             .tcp_keepalive(TCP_KEEPALIVE)
             .pool_idle_timeout(IDLE_CONNECTION_MAX)
             .http1_only()
-            .tls_backend_preconfigured(self.tls.clone())
+            .tls_backend_preconfigured(rustls::ClientConfig::clone(&self.tls))
             // Redirects could reveal the token, and proxies could reveal the events.
             .redirect(reqwest::redirect::Policy::none())
             .no_proxy()
     }
 }
 
-/// The HTTP clients of one [`Client`](crate::Client).
+/// The HTTP clients for one token and one set of certificates.
 #[derive(Debug)]
-pub(crate) struct HttpClients {
+struct Clients {
     settings: HttpSettings,
     /// For addresses whose host is the name in the certificate, and for those without TLS.
     direct: reqwest::Client,
@@ -62,14 +135,11 @@ pub(crate) struct HttpClients {
     by_host: Mutex<HashMap<String, reqwest::Client>>,
 }
 
-impl HttpClients {
-    pub(crate) fn new(
-        settings: HttpSettings,
-        certificate_name: Option<&str>,
-    ) -> Result<HttpClients, ConfigError> {
+impl Clients {
+    fn new(settings: HttpSettings, certificate_name: Option<&str>) -> Result<Clients, ConfigError> {
         let is_dns_name =
             |name: &&str| matches!(ServerName::try_from(*name), Ok(ServerName::DnsName(_)));
-        Ok(HttpClients {
+        Ok(Clients {
             direct: settings.builder().build().map_err(ConfigError::Setup)?,
             certificate_name: certificate_name.filter(is_dns_name).map(str::to_owned),
             by_host: Mutex::default(),
@@ -77,7 +147,7 @@ impl HttpClients {
         })
     }
 
-    pub(crate) fn request(&self, method: Method, url: Url) -> RequestBuilder {
+    fn request(&self, method: Method, url: Url) -> RequestBuilder {
         let name = self.certificate_name.as_deref();
         let renamed = name.filter(|_| url.scheme() == "https");
         match renamed.and_then(|name| self.renamed(name, &url)) {

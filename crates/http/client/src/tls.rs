@@ -1,30 +1,24 @@
 //! TLS for addresses that begin with `https://`.
 
 use std::env;
-use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
-use tidings_tls::{TlsError, trust_nobody, with_identity};
-use tokio_rustls::rustls::client::WebPkiServerVerifier;
+use tidings_tls::{PemFileError, TrustedCertificates, present, read_identity, trust, trust_nobody};
 use tokio_rustls::rustls::client::danger::{
     HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
 };
-use tokio_rustls::rustls::crypto::ring;
-use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use tokio_rustls::rustls::{
-    ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
-};
+use tokio_rustls::rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 
 use crate::error::ConfigError;
 
 /// Which servers a client trusts at `https://` addresses, and how it authenticates to them. All files are in PEM
-/// format; the client reads them when it is created.
+/// format; the client reads them when it is created, and again within a second after they have changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TlsConfig {
-    /// File with trusted CA certificates. Without it and `ca_path`, the client trusts the system's.
+    /// File with trusted CA certificates, or with the self-signed certificate of the server. Without it and `ca_path`, the client trusts the system's.
     pub ca_cert: Option<PathBuf>,
     /// Directory whose files contain trusted CA certificates, in addition to `ca_cert`.
     pub ca_path: Option<PathBuf>,
@@ -52,15 +46,25 @@ impl TlsConfig {
         }
     }
 
+    /// The configured files and directories.
+    pub(crate) fn paths(&self) -> Vec<PathBuf> {
+        let all = [
+            &self.ca_cert,
+            &self.ca_path,
+            &self.client_cert,
+            &self.client_key,
+        ];
+        all.into_iter().flatten().cloned().collect()
+    }
+
     /// Reads all files.
     pub(crate) fn load(&self) -> Result<ClientConfig, ConfigError> {
-        let authorities = Arc::new(self.authorities()?);
-        let client = tidings_tls::client();
+        let authorities = self.authorities()?;
         let client = match &self.server_name {
-            None => client.with_root_certificates(authorities),
+            None => trust(authorities),
             Some(name) => {
                 let verifier = FixedNameVerifier::new(name, authorities)?;
-                client
+                tidings_tls::client()
                     .dangerous()
                     .with_custom_certificate_verifier(Arc::new(verifier))
             }
@@ -70,11 +74,7 @@ impl TlsConfig {
             (None, Some(_)) => return Err(ConfigError::KeyWithoutCertificate),
             (Some(certificate), key) => {
                 let key = key.as_ref().unwrap_or(certificate);
-                let identity = with_identity(client, &read(certificate)?, &read(key)?);
-                identity.map_err(|error| match error {
-                    TlsError::InvalidKey => unusable(key, &error),
-                    _ => unusable(certificate, &error),
-                })?
+                present(client, read_identity(certificate, key).map_err(unusable)?)
             }
         };
         let mut config = with_http1(config);
@@ -84,39 +84,14 @@ impl TlsConfig {
         Ok(config)
     }
 
-    fn authorities(&self) -> Result<RootCertStore, ConfigError> {
-        let mut authorities = RootCertStore::empty();
-        if let Some(file) = &self.ca_cert
-            && add_authorities(&mut authorities, file)? == 0
-        {
-            return Err(unusable(file, &"it contains no certificate in PEM"));
+    fn authorities(&self) -> Result<TrustedCertificates, ConfigError> {
+        let paths = self.ca_cert.iter().chain(&self.ca_path);
+        let each: Result<Vec<_>, _> = paths.map(|it| TrustedCertificates::from_path(it)).collect();
+        let each = each.map_err(unusable)?;
+        match each.into_iter().reduce(TrustedCertificates::and) {
+            Some(all) => Ok(all),
+            None => TrustedCertificates::system().map_err(|_| ConfigError::NoAuthority),
         }
-        if let Some(directory) = &self.ca_path {
-            let mut count = 0;
-            for entry in directory
-                .read_dir()
-                .map_err(|error| unusable(directory, &error))?
-            {
-                let file = entry.map_err(|error| unusable(directory, &error))?.path();
-                if file.is_file() {
-                    count += add_authorities(&mut authorities, &file)?;
-                }
-            }
-            if count == 0 {
-                return Err(unusable(
-                    directory,
-                    &"no file in it contains a certificate in PEM",
-                ));
-            }
-        }
-        if self.ca_cert.is_none() && self.ca_path.is_none() {
-            let system = rustls_native_certs::load_native_certs();
-            authorities.add_parsable_certificates(system.certs);
-            if authorities.is_empty() {
-                return Err(ConfigError::NoAuthority);
-            }
-        }
-        Ok(authorities)
     }
 }
 
@@ -130,47 +105,26 @@ fn with_http1(mut config: ClientConfig) -> ClientConfig {
     config
 }
 
-/// Adds the certificates in a file, and returns their number.
-fn add_authorities(authorities: &mut RootCertStore, file: &Path) -> Result<usize, ConfigError> {
-    let text = read(file)?;
-    let mut count = 0;
-    for certificate in CertificateDer::pem_slice_iter(&text) {
-        let certificate = certificate.map_err(|error| unusable(file, &error))?;
-        let added = authorities.add(certificate);
-        added.map_err(|error| unusable(file, &error))?;
-        count += 1;
-    }
-    Ok(count)
-}
-
-fn read(file: &Path) -> Result<Vec<u8>, ConfigError> {
-    std::fs::read(file).map_err(|error: io::Error| unusable(file, &error))
-}
-
-fn unusable(path: &Path, reason: &dyn std::fmt::Display) -> ConfigError {
-    ConfigError::File {
-        path: path.to_owned(),
-        reason: reason.to_string(),
-    }
+fn unusable(error: PemFileError) -> ConfigError {
+    let (path, reason) = error.into_path_and_reason();
+    ConfigError::File { path, reason }
 }
 
 /// Expects the same name in the certificates of all servers, whatever their addresses are.
 #[derive(Debug)]
 struct FixedNameVerifier {
     name: ServerName<'static>,
-    verifier: Arc<WebPkiServerVerifier>,
+    verifier: Arc<dyn ServerCertVerifier>,
 }
 
 impl FixedNameVerifier {
-    fn new(name: &str, authorities: Arc<RootCertStore>) -> Result<FixedNameVerifier, ConfigError> {
+    fn new(name: &str, authorities: TrustedCertificates) -> Result<FixedNameVerifier, ConfigError> {
         let invalid = || ConfigError::ServerName {
             name: name.to_owned(),
         };
-        let provider = Arc::new(ring::default_provider());
-        let verifier = WebPkiServerVerifier::builder_with_provider(authorities, provider).build();
         Ok(FixedNameVerifier {
             name: ServerName::try_from(name.to_owned()).map_err(|_| invalid())?,
-            verifier: verifier.map_err(|_| ConfigError::NoAuthority)?,
+            verifier: authorities.server_verifier(),
         })
     }
 }

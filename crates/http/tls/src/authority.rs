@@ -14,6 +14,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, UnixTi
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
 
 use crate::certificate::NodeRole;
+use crate::pem::{self, PemError};
 
 /// Name of every authority. Certificates refer to their authority by this name, so it must never change.
 const AUTHORITY_NAME: &str = "tidings authority";
@@ -60,9 +61,9 @@ pub struct Identity {
 /// Why an authority cannot sign a certificate. The messages are sentences without a period.
 #[derive(Debug, thiserror::Error)]
 pub enum AuthorityError {
-    /// The text has no private key.
-    #[error("the key of the authority is not a private key in PEM format")]
-    Key(#[source] rcgen::Error),
+    /// The text has no usable private key.
+    #[error("the file with the key of the authority {0}")]
+    Key(PemError),
     /// The authority was created by another program, or certificate and key belong to different ones.
     #[error(
         "the certificate of the authority does not fit its key, or `tidings tls init` did not create it"
@@ -118,7 +119,8 @@ impl Authority {
     /// # Errors
     /// If they are invalid, do not belong together, or another program has created them.
     pub fn from_pem(certificate: &str, key: &str) -> Result<Authority, AuthorityError> {
-        let key = KeyPair::from_pem(key).map_err(AuthorityError::Key)?;
+        pem::private_key(key.as_bytes()).map_err(AuthorityError::Key)?;
+        let key = KeyPair::from_pem(key).map_err(|_| AuthorityError::Foreign)?;
         let authority = Authority {
             issuer: Issuer::new(authority_params(Validity::Unlimited), key),
             certificate: certificate.to_owned(),

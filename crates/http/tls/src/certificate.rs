@@ -2,9 +2,11 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use yasna::models::ObjectIdentifier;
 use yasna::{ASN1Error, ASN1ErrorKind, ASN1Result, BERReader, BERReaderSeq, Tag};
 
-use crate::pem_file::{PemFileError, read_certificates};
+use crate::pem::{self, PemError};
+use crate::pem_file::{PemFileError, read};
 
 /// Tags of the subject's alternative names (RFC 5280 §4.2.1.6).
 const DNS_NAME: Tag = Tag {
@@ -17,6 +19,17 @@ const IP_ADDRESS: Tag = Tag {
 };
 /// The extension with these names.
 const SUBJECT_ALTERNATIVE_NAMES: [u64; 4] = [2, 5, 29, 17];
+/// The extension with the purposes of a certificate (RFC 5280 §4.2.1.12).
+const EXTENDED_KEY_USAGE: [u64; 4] = [2, 5, 29, 37];
+/// The attribute `CN` of a subject.
+const COMMON_NAME: [u64; 4] = [2, 5, 4, 3];
+
+/// The side of a connection that presents a certificate.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Purpose {
+    Server,
+    Client,
+}
 
 /// What the owner of a certificate may do at the peer port of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +47,12 @@ pub struct CertificateInfo {
     pub names: Vec<String>,
     /// When it expires.
     pub expires: SystemTime,
+    pub(crate) valid_from: SystemTime,
+    pub(crate) common_name: Option<String>,
+    /// Whether issuer and subject are the same.
+    pub(crate) is_self_issued: bool,
+    /// The extended key usages. `None` allows all.
+    purposes: Option<Vec<ObjectIdentifier>>,
 }
 
 // === impl NodeRole ===
@@ -56,9 +75,10 @@ impl CertificateInfo {
     /// # Errors
     /// If the file cannot be read, or does not begin with a valid certificate.
     pub fn from_file(path: &Path) -> Result<CertificateInfo, PemFileError> {
-        let certificates = read_certificates(path)?;
-        CertificateInfo::from_der(&certificates[0])
-            .ok_or_else(|| PemFileError::missing(path, "valid certificate"))
+        let info = pem::certificates(&read(path)?).and_then(|certificates| {
+            CertificateInfo::from_der(&certificates[0]).ok_or(PemError::Damaged("certificate"))
+        });
+        info.map_err(PemFileError::content(path))
     }
 
     /// Reads a certificate in DER format. `None` if it is invalid.
@@ -83,6 +103,14 @@ impl CertificateInfo {
         [NodeRole::Server, NodeRole::Agent].into_iter().find(states)
     }
 
+    pub(crate) fn allows(&self, purpose: Purpose) -> bool {
+        let id = ObjectIdentifier::from_slice(match purpose {
+            Purpose::Server => &[1, 3, 6, 1, 5, 5, 7, 3, 1],
+            Purpose::Client => &[1, 3, 6, 1, 5, 5, 7, 3, 2],
+        });
+        self.purposes.as_ref().is_none_or(|all| all.contains(&id))
+    }
+
     /// Time until it expires. Zero if it has expired.
     pub fn time_left(&self, now: SystemTime) -> Duration {
         self.expires.duration_since(now).unwrap_or_default()
@@ -92,32 +120,53 @@ impl CertificateInfo {
 /// Reads `TBSCertificate` (RFC 5280 §4.1).
 fn read_contents(fields: &mut BERReaderSeq) -> ASN1Result<CertificateInfo> {
     let _version = fields.read_optional(|field| skip(field, Tag::context(0)))?;
-    for _serial_algorithm_issuer in 0..3 {
-        fields.next().read_der()?;
-    }
-    let expires = fields.next().read_sequence(|validity| {
-        let _not_before = validity.next().read_der()?;
-        read_time(validity.next())
-    })?;
-    let _subject = fields.next().read_der()?;
+    let _serial = fields.next().read_der()?;
+    let _algorithm = fields.next().read_der()?;
+    let issuer = fields.next().read_der()?;
+    let (valid_from, expires) = fields
+        .next()
+        .read_sequence(|validity| Ok((read_time(validity.next())?, read_time(validity.next())?)))?;
+    let subject = fields.next().read_der()?;
     let _key = fields.next().read_der()?;
     for unique_id in [1, 2] {
         fields.read_optional(|field| skip(field, Tag::context(unique_id)))?;
     }
-    let names = fields.read_optional(|field| {
+    let mut info = CertificateInfo {
+        names: Vec::new(),
+        expires,
+        valid_from,
+        common_name: common_name(&subject),
+        is_self_issued: issuer == subject,
+        purposes: None,
+    };
+    fields.read_optional(|field| {
         field.read_tagged(Tag::context(3), |extensions| {
-            let mut names = Vec::new();
             extensions.read_sequence_of(|extension| {
-                names.extend(extension.read_sequence(read_extension)?);
-                Ok(())
-            })?;
-            Ok(names)
+                extension.read_sequence(|extension| read_extension(extension, &mut info))
+            })
         })
     })?;
-    Ok(CertificateInfo {
-        names: names.unwrap_or_default(),
-        expires,
-    })
+    Ok(info)
+}
+
+/// The last `CN` of a subject, which is the most specific one.
+fn common_name(subject: &[u8]) -> Option<String> {
+    let mut name = None;
+    let read = yasna::parse_ber(subject, |subject| {
+        subject.read_sequence_of(|part| {
+            part.read_set_of(|attribute| {
+                attribute.read_sequence(|attribute| {
+                    let id = attribute.next().read_oid()?;
+                    let value = attribute.next().read_tagged_der()?;
+                    if *id.components() == COMMON_NAME {
+                        name = String::from_utf8(value.value().to_vec()).ok();
+                    }
+                    Ok(())
+                })
+            })
+        })
+    });
+    read.ok().and(name)
 }
 
 /// Reads a field with this tag, and ignores it.
@@ -138,16 +187,19 @@ fn read_time(time: BERReader) -> ASN1Result<SystemTime> {
     Ok(SystemTime::UNIX_EPOCH + since_1970)
 }
 
-/// The names in an extension. Empty if it is not the one with the subject's names.
-fn read_extension(extension: &mut BERReaderSeq) -> ASN1Result<Vec<String>> {
+/// Adds the names or the purposes in an extension to `info`. Ignores other extensions.
+fn read_extension(extension: &mut BERReaderSeq, info: &mut CertificateInfo) -> ASN1Result<()> {
     let id = extension.next().read_oid()?;
     let _is_critical = extension.read_optional(|field| field.read_bool())?;
     let content = extension.next().read_bytes()?;
-    if *id.components() != SUBJECT_ALTERNATIVE_NAMES {
-        return Ok(Vec::new());
+    if *id.components() == SUBJECT_ALTERNATIVE_NAMES {
+        let names = yasna::parse_der(&content, |names| names.collect_sequence_of(read_name))?;
+        info.names.extend(names.into_iter().flatten());
+    } else if *id.components() == EXTENDED_KEY_USAGE {
+        let ids = yasna::parse_der(&content, |ids| ids.collect_sequence_of(|id| id.read_oid()))?;
+        info.purposes = Some(ids);
     }
-    let names = yasna::parse_der(&content, |names| names.collect_sequence_of(read_name))?;
-    Ok(names.into_iter().flatten().collect())
+    Ok(())
 }
 
 /// A DNS name or IP address. `None` for names of other kinds.

@@ -2,44 +2,44 @@
 //!
 //! - The configuration of a client is built in three steps: [`client`], then one that says which servers to trust, then
 //!   [`with_identity`] or `with_no_client_auth`.
+//! - [`TrustedCertificates`] verifies the other side of every connection, and [`read_identity`] reads the own certificate.
 //! - [`ServerTls`] encrypts the connections of a listening port.
 //! - [`Authority`] signs certificates for servers and agents, and [`CertificateInfo`] describes one.
 
 mod authority;
 mod certificate;
+mod pem;
 mod pem_file;
 mod server;
+mod trust;
 
 use std::io;
 use std::sync::Arc;
 
-use hyper_rustls::ConfigBuilderExt as _;
 use tokio_rustls::rustls::client::WantsClientCert;
 use tokio_rustls::rustls::crypto::ring;
-use tokio_rustls::rustls::pki_types::pem::PemObject as _;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use tokio_rustls::rustls::{self, ClientConfig, ConfigBuilder, RootCertStore, WantsVerifier};
+use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
+use tokio_rustls::rustls::{ClientConfig, ConfigBuilder, RootCertStore, WantsVerifier};
 
 pub use authority::{Authority, AuthorityError, Identity, Validity};
 pub use certificate::{CertificateInfo, NodeRole};
-pub use pem_file::PemFileError;
+pub use pem::PemError;
+pub use pem_file::{PemFileError, read_identity};
 pub use server::{ServerTls, ServerTlsError, ServerTlsFiles};
+pub use trust::TrustedCertificates;
 
 /// A certificate or key is unusable. The messages are sentences without a period.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// The text has no certificate in PEM format.
-    #[error("{0} is not a certificate in PEM")]
-    NoCertificate(&'static str),
-    /// A CA certificate is invalid.
-    #[error("invalid CA certificate: {0}")]
-    InvalidAuthority(rustls::Error),
-    /// The text has no private key in PEM format. The cause is omitted: it could contain a part of the key.
-    #[error("the client key is not a private key in PEM")]
-    InvalidKey,
-    /// The key belongs to another certificate.
-    #[error("the client certificate does not fit its key: {0}")]
-    Mismatch(rustls::Error),
+    /// The trusted certificates are unusable.
+    #[error("cannot use the CA certificate: it {0}")]
+    Authority(PemError),
+    /// The own certificate is unusable, or belongs to another key.
+    #[error("cannot use the client certificate: it {0}")]
+    Certificate(PemError),
+    /// The private key is unusable.
+    #[error("cannot use the client key: it {0}")]
+    Key(PemError),
 }
 
 /// Begins the configuration of a client.
@@ -54,7 +54,15 @@ pub fn client() -> ConfigBuilder<ClientConfig, WantsVerifier> {
 /// # Errors
 /// When the system has none, or they cannot be read.
 pub fn trust_system() -> io::Result<ConfigBuilder<ClientConfig, WantsClientCert>> {
-    client().with_native_roots()
+    TrustedCertificates::system().map(trust)
+}
+
+/// Trusts only these certificates.
+pub fn trust(trusted: TrustedCertificates) -> ConfigBuilder<ClientConfig, WantsClientCert> {
+    let verifier = trusted.server_verifier();
+    client()
+        .dangerous()
+        .with_custom_certificate_verifier(verifier)
 }
 
 /// Trusts no server, so that every handshake fails: for systems without CA certificates.
@@ -62,18 +70,16 @@ pub fn trust_nobody() -> ConfigBuilder<ClientConfig, WantsClientCert> {
     client().with_root_certificates(RootCertStore::empty())
 }
 
-/// Trusts only these CA certificates, in PEM format.
+/// Trusts only these CA certificates or self-signed certificates, in PEM format.
 ///
 /// # Errors
 /// When there is none, or one is invalid.
 pub fn trust_authority(
     pem: &[u8],
 ) -> Result<ConfigBuilder<ClientConfig, WantsClientCert>, TlsError> {
-    let mut roots = RootCertStore::empty();
-    for certificate in certificates(pem, "the CA certificate")? {
-        roots.add(certificate).map_err(TlsError::InvalidAuthority)?;
-    }
-    Ok(client().with_root_certificates(roots))
+    TrustedCertificates::from_pem(pem)
+        .map(trust)
+        .map_err(TlsError::Authority)
 }
 
 /// Presents a client certificate, given with its private key in PEM format.
@@ -85,17 +91,23 @@ pub fn with_identity(
     certificate: &[u8],
     key: &[u8],
 ) -> Result<ClientConfig, TlsError> {
-    let certificates = certificates(certificate, "the client certificate")?;
-    let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| TlsError::InvalidKey)?;
-    builder
-        .with_client_auth_cert(certificates, key)
-        .map_err(TlsError::Mismatch)
+    Ok(present(builder, parse_identity(certificate, key)?))
 }
 
-fn certificates(pem: &[u8], name: &'static str) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    match all {
-        Ok(all) if !all.is_empty() => Ok(all),
-        _ => Err(TlsError::NoCertificate(name)),
-    }
+/// Presents a client certificate from [`read_identity`] or [`parse_identity`].
+pub fn present(
+    builder: ConfigBuilder<ClientConfig, WantsClientCert>,
+    identity: CertifiedKey,
+) -> ClientConfig {
+    builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity)))
+}
+
+/// Like [`read_identity`], with the contents of the files.
+///
+/// # Errors
+/// When one of them is invalid, or they do not belong together.
+pub fn parse_identity(certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, TlsError> {
+    pem::certificates(certificate).map_err(TlsError::Certificate)?;
+    let key = pem::private_key(key).map_err(TlsError::Key)?;
+    pem::certified(certificate, key).map_err(TlsError::Certificate)
 }

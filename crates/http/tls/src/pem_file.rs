@@ -1,8 +1,9 @@
+use std::io;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
-use tokio_rustls::rustls::pki_types::pem::PemObject as _;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::sign::CertifiedKey;
+
+use crate::pem::{self, PemError};
 
 /// Why a file cannot be used. The messages are sentences with a remedy and without a period.
 #[derive(Debug, thiserror::Error)]
@@ -17,41 +18,71 @@ pub enum PemFileError {
         source: io::Error,
     },
     /// The file does not have the expected content.
-    #[error("{} contains no {what}; it must be a file in PEM format", path.display())]
+    #[error("{} {problem}", path.display())]
     Content {
         /// The file.
         path: PathBuf,
-        /// The expected content.
-        what: &'static str,
+        /// What is wrong with it.
+        problem: PemError,
+    },
+    /// The key does not belong to the certificate.
+    #[error(
+        "the certificate in {} does not fit the private key in {}, which belongs to another certificate; use the key for \
+         which it was signed, and put it before the certificates of its authorities",
+        cert.display(),
+        key.display()
+    )]
+    Pair {
+        /// The file of the certificate.
+        cert: PathBuf,
+        /// The file of the key.
+        key: PathBuf,
     },
 }
 
-/// Returns at least one certificate.
-pub(crate) fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, PemFileError> {
-    let content = read(path)?;
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&content).collect();
-    let found = found.ok().filter(|found| !found.is_empty());
-    found.ok_or_else(|| PemFileError::missing(path, "certificate"))
-}
-
-pub(crate) fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, PemFileError> {
-    // The reason is omitted: it could contain a part of the key.
-    PrivateKeyDer::from_pem_slice(&read(path)?)
-        .map_err(|_| PemFileError::missing(path, "private key"))
-}
-
 impl PemFileError {
-    pub(crate) fn missing(path: &Path, what: &'static str) -> PemFileError {
-        PemFileError::Content {
+    /// The file, and a reason that does not name it again.
+    pub fn into_path_and_reason(self) -> (PathBuf, String) {
+        match self {
+            PemFileError::Read { path, source } => (path, source.to_string()),
+            PemFileError::Content { path, problem } => (path, format!("it {problem}")),
+            PemFileError::Pair { cert, .. } => (cert, format!("it {}", PemError::Mismatch)),
+        }
+    }
+
+    pub(crate) fn content(path: &Path) -> impl FnOnce(PemError) -> PemFileError {
+        move |problem| PemFileError::Content {
             path: path.to_owned(),
-            what,
+            problem,
+        }
+    }
+
+    pub(crate) fn read(path: &Path) -> impl FnOnce(io::Error) -> PemFileError {
+        move |source| PemFileError::Read {
+            path: path.to_owned(),
+            source,
         }
     }
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, PemFileError> {
-    fs::read(path).map_err(|source| PemFileError::Read {
-        path: path.to_owned(),
-        source,
+/// Reads a certificate, followed by any intermediate certificates, and its private key. Both may be in the same file.
+///
+/// # Errors
+/// If a file is unusable, or the key belongs to another certificate.
+pub fn read_identity(cert: &Path, key: &Path) -> Result<CertifiedKey, PemFileError> {
+    let (cert_pem, key_pem) = (read(cert)?, read(key)?);
+    // If the files are swapped, the missing certificate is the better message.
+    pem::certificates(&cert_pem).map_err(PemFileError::content(cert))?;
+    let private_key = pem::private_key(&key_pem).map_err(PemFileError::content(key))?;
+    pem::certified(&cert_pem, private_key).map_err(|problem| match problem {
+        PemError::Mismatch => PemFileError::Pair {
+            cert: cert.to_owned(),
+            key: key.to_owned(),
+        },
+        problem => PemFileError::content(cert)(problem),
     })
+}
+
+pub(crate) fn read(path: &Path) -> Result<Vec<u8>, PemFileError> {
+    tidings_text_file::read_bytes(path).map_err(PemFileError::read(path))
 }

@@ -1,4 +1,4 @@
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::{fmt, io};
 
@@ -6,12 +6,13 @@ use arc_swap::ArcSwap;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::crypto::ring;
-use tokio_rustls::rustls::server::WebPkiClientVerifier;
-use tokio_rustls::rustls::{self, AlertDescription, RootCertStore, ServerConfig};
+use tokio_rustls::rustls::sign::SingleCertAndKey;
+use tokio_rustls::rustls::{self, AlertDescription, ServerConfig};
 use tokio_rustls::server::TlsStream;
 
 use crate::certificate::CertificateInfo;
-use crate::pem_file::{PemFileError, read_certificates, read_key};
+use crate::pem_file::{PemFileError, read_identity};
+use crate::trust::TrustedCertificates;
 
 /// TLS of a listening port.
 ///
@@ -43,29 +44,9 @@ pub enum ServerTlsError {
     /// A file could not be read, or does not have the expected content.
     #[error(transparent)]
     File(#[from] PemFileError),
-    /// The key does not belong to the certificate, or its type is not supported.
-    #[error(
-        "the certificate in {} does not fit the private key in {}; use the key for which it was signed",
-        cert.display(),
-        key.display()
-    )]
-    Pair {
-        /// The file of the certificate.
-        cert: PathBuf,
-        /// The file of the key.
-        key: PathBuf,
-        /// The reason.
-        #[source]
-        source: rustls::Error,
-    },
-    /// The certificates of the authority are invalid.
-    #[error("the certificates in {} are not those of an authority ({reason})", path.display())]
-    Authority {
-        /// The file.
-        path: PathBuf,
-        /// What is wrong with them.
-        reason: String,
-    },
+    /// The TLS library failed, for example because the system provides no randomness.
+    #[error("cannot set up TLS")]
+    Setup(#[from] rustls::Error),
 }
 
 // === impl ServerTls ===
@@ -79,30 +60,24 @@ impl ServerTls {
         files: ServerTlsFiles<'_>,
         protocols: &[&str],
     ) -> Result<ServerTls, ServerTlsError> {
-        let certificates = read_certificates(files.cert)?;
-        let key_file = files.key.unwrap_or(files.cert);
-        let key = read_key(key_file)?;
-        let certificate = CertificateInfo::from_der(&certificates[0]);
-
-        let pair = |source| ServerTlsError::Pair {
-            cert: files.cert.to_owned(),
-            key: key_file.to_owned(),
-            source,
-        };
+        let identity = read_identity(files.cert, files.key.unwrap_or(files.cert))?;
+        let certificate = CertificateInfo::from_der(&identity.cert[0]);
         let builder = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
-            .with_safe_default_protocol_versions()
-            .map_err(pair)?;
+            .with_safe_default_protocol_versions()?;
         let builder = match files.client_ca {
             None => builder.with_no_client_auth(),
-            Some(file) => builder.with_client_cert_verifier(client_verifier(file)?),
+            Some(file) => {
+                let trusted = TrustedCertificates::from_path(file)?;
+                builder.with_client_cert_verifier(trusted.client_verifier())
+            }
         };
-        let mut config = builder.with_single_cert(certificates, key).map_err(pair)?;
+        let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(identity)));
         config.alpn_protocols = protocols
             .iter()
             .map(|name| name.as_bytes().to_vec())
             .collect();
         // Clients resume their sessions with tickets, so the server stores none.
-        config.ticketer = ring::Ticketer::new().map_err(pair)?;
+        config.ticketer = ring::Ticketer::new()?;
         let current = Current {
             acceptor: TlsAcceptor::from(Arc::new(config)),
             certificate,
@@ -144,24 +119,6 @@ impl fmt::Debug for ServerTls {
         // Never print keys.
         f.write_str("ServerTls")
     }
-}
-
-fn client_verifier(
-    path: &Path,
-) -> Result<Arc<dyn rustls::server::danger::ClientCertVerifier>, ServerTlsError> {
-    let invalid = |reason: String| ServerTlsError::Authority {
-        path: path.to_owned(),
-        reason,
-    };
-    let mut roots = RootCertStore::empty();
-    for certificate in read_certificates(path)? {
-        let added = roots.add(certificate);
-        added.map_err(|error| invalid(error.to_string()))?;
-    }
-    let provider = Arc::new(ring::default_provider());
-    WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider)
-        .build()
-        .map_err(|error| invalid(error.to_string()))
 }
 
 /// Explains why a handshake failed, if the cause is a certificate.

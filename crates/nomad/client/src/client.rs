@@ -14,6 +14,7 @@ use hyper_util::rt::TokioIo;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use tidings_text_file::{Watched, read_secret, special_character};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
@@ -49,7 +50,7 @@ pub struct Client {
 
 struct Inner {
     config: Config,
-    tls: TlsConnector,
+    tls: Watched<TlsConnector>,
     /// Counts up with each change of the agent.
     address_count: AtomicUsize,
 }
@@ -96,7 +97,7 @@ impl Query {
 }
 
 impl Client {
-    /// Loads the certificates. This does not connect.
+    /// Loads the certificates. This does not connect. Each request reads them again if they have changed.
     ///
     /// # Errors
     /// [`Error::File`] for an invalid certificate.
@@ -104,8 +105,9 @@ impl Client {
         if config.addresses.is_empty() {
             config.addresses.push(config.default_address()?);
         }
+        let load = || tls::connector(&config.tls);
         let inner = Inner {
-            tls: tls::connector(&config.tls)?,
+            tls: Watched::new(tls::paths(&config.tls), Duration::ZERO, load)?,
             config,
             address_count: AtomicUsize::new(0),
         };
@@ -287,7 +289,8 @@ impl Client {
     ) -> Result<Response<Incoming>, Error> {
         let request = self.build_request(address, target)?;
         let Inner { config, tls, .. } = &*self.inner;
-        let socket = connect(address, tls, config.tls.server_name.as_deref()).await?;
+        let tls = tls.current(|| tls::connector(&config.tls));
+        let socket = connect(address, &tls, config.tls.server_name.as_deref()).await?;
         let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(socket))
             .await
             .map_err(Error::Connection)?;
@@ -338,13 +341,15 @@ impl Client {
             return Ok(config.token.clone());
         };
         // Blocking is fine: the file has a few hundred bytes, and Nomad stores it in memory.
-        match std::fs::read_to_string(path) {
-            Ok(token) => Ok(Some(token.trim().to_owned())),
-            Err(error) => Err(Error::File {
-                path: path.clone(),
-                reason: error.to_string(),
-            }),
-        }
+        let reason = match read_secret(path) {
+            Ok(token) => match special_character(&token) {
+                None => return Ok(Some(token)),
+                Some(character) => format!("the token contains {character}; remove it"),
+            },
+            Err(error) => error.to_string(),
+        };
+        let path = path.clone();
+        Err(Error::File { path, reason })
     }
 }
 

@@ -1,7 +1,9 @@
-use std::path::Path;
+use std::path::PathBuf;
 use std::sync::Arc;
 
-use tidings_tls::{trust_authority, trust_nobody, trust_system, with_identity};
+use tidings_tls::{
+    PemFileError, TrustedCertificates, present, read_identity, trust, trust_nobody, trust_system,
+};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::client::danger::{
     HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
@@ -14,6 +16,12 @@ use tokio_rustls::rustls::{DigitallySignedStruct, Error as RustlsError, Signatur
 
 use crate::{Error, Tls};
 
+/// The files and directories that [`connector`] reads.
+pub(crate) fn paths(tls: &Tls) -> Vec<PathBuf> {
+    let all = [&tls.ca_cert, &tls.client_cert, &tls.client_key];
+    all.into_iter().flatten().cloned().collect()
+}
+
 /// Creates the connector for agents with an `https://` address.
 pub(crate) fn connector(tls: &Tls) -> Result<TlsConnector, Error> {
     let builder = if tls.skip_verify {
@@ -22,52 +30,29 @@ pub(crate) fn connector(tls: &Tls) -> Result<TlsConnector, Error> {
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(any_certificate))
     } else if let Some(path) = &tls.ca_cert {
-        trust_authority(&read_authorities(path)?).map_err(|error| invalid(path, &error))?
+        trust(TrustedCertificates::from_path(path).map_err(unusable)?)
     } else {
         // A system without CA certificates is no error here, since `http://` may be in use. TLS handshakes fail.
         trust_system().unwrap_or_else(|_| trust_nobody())
     };
     let mut config = match (&tls.client_cert, &tls.client_key) {
-        (Some(certificate), Some(key)) => with_identity(builder, &read(certificate)?, &read(key)?)
-            .map_err(|error| {
-                let is_key = matches!(error, tidings_tls::TlsError::InvalidKey);
-                invalid(if is_key { key } else { certificate }, &error)
-            })?,
+        (Some(certificate), Some(key)) => {
+            present(builder, read_identity(certificate, key).map_err(unusable)?)
+        }
         (None, None) => builder.with_no_client_auth(),
         (Some(path), None) | (None, Some(path)) => {
             let reason = "a client certificate needs a private key, and a key needs a certificate";
-            return Err(invalid(path, &reason));
+            let (path, reason) = (path.clone(), reason.to_owned());
+            return Err(Error::File { path, reason });
         }
     };
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
     Ok(TlsConnector::from(Arc::new(config)))
 }
 
-/// Reads a file, or all files of a folder.
-fn read_authorities(path: &Path) -> Result<Vec<u8>, Error> {
-    if !path.is_dir() {
-        return read(path);
-    }
-    let mut all = Vec::new();
-    for entry in std::fs::read_dir(path).map_err(|error| invalid(path, &error))? {
-        let file = entry.map_err(|error| invalid(path, &error))?.path();
-        if file.is_file() {
-            all.extend(read(&file)?);
-            all.push(b'\n');
-        }
-    }
-    Ok(all)
-}
-
-fn read(path: &Path) -> Result<Vec<u8>, Error> {
-    std::fs::read(path).map_err(|error| invalid(path, &error))
-}
-
-fn invalid(path: &Path, reason: &dyn std::fmt::Display) -> Error {
-    Error::File {
-        path: path.to_owned(),
-        reason: reason.to_string(),
-    }
+fn unusable(error: PemFileError) -> Error {
+    let (path, reason) = error.into_path_and_reason();
+    Error::File { path, reason }
 }
 
 /// Accepts every certificate, for `NOMAD_SKIP_VERIFY`.

@@ -46,11 +46,17 @@ pub(crate) fn render<'a>(
         if !path.is_file() || name.starts_with('.') || name.ends_with('~') {
             continue;
         }
-        let text = fs::read_to_string(&path).map_err(Error::file("read", &path))?;
+        let text = tidings_text_file::read(&path).map_err(Error::file("read", &path))?;
         let rendered = environment.render_named_str(&name, &text, context.clone());
-        let rendered = rendered.map_err(|source| Error::Template {
-            name: name.clone(),
-            source,
+        let rendered = rendered.map_err(|source| {
+            let line = source
+                .line()
+                .and_then(|it| text.lines().nth(it.saturating_sub(1)));
+            let name = match line.and_then(tidings_text_file::special_character) {
+                Some(character) => format!("{name}, whose line contains {character}"),
+                None => name.clone(),
+            };
+            Error::Template { name, source }
         })?;
         files.insert(
             name.strip_suffix(".j2").unwrap_or(&name).to_owned(),

@@ -11,6 +11,7 @@ use tidings_go_format::go_io_error;
 use tidings_gossip::wire::Versions;
 use tidings_serf_node::{Pool, PoolSockets, PoolStopped, StartError, StopReason, SubscriptionMode};
 use tidings_serf_rpc::{AgentInfo, LogBuffer, RpcConfig, RpcServer};
+use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::task::TaskTracker;
 use tracing::{error, info, warn};
@@ -33,6 +34,8 @@ pub struct SerfAgent {
     handlers: Handlers,
     info: AgentInfo,
     rpc_addr: Option<SocketAddr>,
+    /// The secret of the RPC, if there is an RPC.
+    rpc_auth: Option<watch::Sender<String>>,
     /// Tasks that end by themselves soon after the node has stopped.
     tasks: TaskTracker,
 }
@@ -183,11 +186,12 @@ impl SerfAgent {
             StartError::KeyringFile { source, .. } => AgentError::KeyringFile(source),
             other => AgentError::Pool(other),
         })?;
-        let agent = SerfAgent {
+        let mut agent = SerfAgent {
             settings: plan.settings,
             handlers: Handlers::start(Vec::new(), plan.handler_limits),
             info: AgentInfo::new(concat!("tidings ", env!("CARGO_PKG_VERSION"))),
             rpc_addr: sockets.rpc.as_ref().and_then(|rpc| rpc.local_addr().ok()),
+            rpc_auth: None,
             pool,
             tasks: TaskTracker::new(),
         };
@@ -208,7 +212,7 @@ impl SerfAgent {
     }
 
     /// Serves RPC clients until the node has stopped.
-    fn serve(&self, listener: TcpListener, log: LogBuffer) -> Result<(), AgentError> {
+    fn serve(&mut self, listener: TcpListener, log: LogBuffer) -> Result<(), AgentError> {
         let into_tokio = || {
             listener.set_nonblocking(true)?;
             tokio::net::TcpListener::from_std(listener)
@@ -221,10 +225,18 @@ impl SerfAgent {
         };
         let pool = self.pool.clone();
         let server = RpcServer::new(pool.clone(), log, self.info.clone(), config);
+        self.rpc_auth = Some(server.auth_key());
         self.tasks.spawn(server.run(listener, async move {
             pool.stopped().await;
         }));
         Ok(())
+    }
+
+    /// Replaces the secret of the RPC. If it is another one, this disconnects all clients.
+    pub fn replace_rpc_auth(&self, secret: &str) {
+        if let Some(current) = self.rpc_auth.as_ref().filter(|it| *it.borrow() != secret) {
+            current.send_replace(secret.to_owned());
+        }
     }
 
     /// Replaces the event handlers; see [`Handlers::replace`].

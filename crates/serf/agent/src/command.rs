@@ -289,6 +289,13 @@ async fn reload(agent: &SerfAgent, log: &Log, arguments: &[String]) -> Option<Se
         print_status("Failed to reload configs");
         return None;
     };
+    let mut keys = agent.settings().changed_keys(&plan.settings);
+    keys.retain(|key| {
+        !["log_level", "leave_on_terminate", "skip_leave_on_interrupt"].contains(key)
+    });
+    if !keys.is_empty() {
+        warn!(target: "agent", "These settings have changed and need a restart: {}", keys.join(", "));
+    }
     log.set_level(plan.log_level);
     agent.replace_handlers(plan.handlers);
     // If there is a tags file, the tags are those in the file, which the agent updates itself.

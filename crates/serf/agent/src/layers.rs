@@ -152,14 +152,17 @@ fn json_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 fn read_file(path: &Path) -> Result<Layer, ReadError> {
-    let text = fs::read(path).map_err(|source| ReadError::Read {
+    let text = tidings_text_file::read_bytes(path).map_err(|source| ReadError::Read {
         path: path.to_owned(),
         source,
     })?;
-    decode(&text).map_err(|why| ReadError::Decode {
-        path: path.to_owned(),
-        why,
-    })
+    let text = tidings_text_file::decode(&text).and_then(tidings_text_file::plain_syntax);
+    let text = text.map_err(|error| error.to_string());
+    text.and_then(|text| decode(text.as_bytes()))
+        .map_err(|why| ReadError::Decode {
+            path: path.to_owned(),
+            why,
+        })
 }
 
 fn decode(text: &[u8]) -> Result<Layer, String> {

@@ -110,6 +110,30 @@ pub struct MdnsSettings {
     pub disable_ipv6: bool,
 }
 
+impl Settings {
+    /// The keys whose values differ in `other`, except for the role, tags and event handlers, which every reload applies.
+    pub fn changed_keys(&self, other: &Settings) -> Vec<&'static str> {
+        macro_rules! changed {
+            ($($key:ident)*) => {{
+                // Does not compile if a key is missing.
+                let Settings { role: _, tags: _, event_handlers: _, $($key),* } = self;
+                [$((stringify!($key), *$key != other.$key)),*]
+            }};
+        }
+        let keys = changed!(
+            node_name disable_coordinates tags_file bind advertise encrypt_key keyring_file
+            log_level rpc_addr rpc_auth protocol replay_on_join query_response_size_limit
+            query_size_limit user_event_size_limit start_join profile snapshot_path
+            leave_on_terminate skip_leave_on_interrupt discover mdns interface reconnect_interval
+            reconnect_timeout tombstone_timeout disable_name_resolution enable_syslog
+            syslog_facility retry_join retry_max_attempts retry_interval rejoin_after_leave
+            enable_compression statsite_addr statsd_addr broadcast_timeout validate_node_names
+        );
+        let keys = keys.into_iter().filter(|(_, has_changed)| *has_changed);
+        keys.map(|(key, _)| key).collect()
+    }
+}
+
 /// Does not contain `encrypt_key` and `rpc_auth`.
 impl fmt::Debug for Settings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -14,11 +14,11 @@ use crate::plan::tags;
 
 /// Reads the tags. `None` if the file does not exist yet.
 pub(crate) fn read(path: &Path) -> io::Result<Option<Tags>> {
-    let text = match fs::read(path) {
+    let text = match tidings_text_file::read_document(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         text => text?,
     };
-    let read: BTreeMap<String, String> = serde_json::from_slice(&text)?;
+    let read: BTreeMap<String, String> = serde_json::from_str(&text)?;
     Ok(Some(tags(&read)))
 }
 

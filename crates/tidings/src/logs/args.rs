@@ -92,7 +92,7 @@ fn load(path: Option<&Path>) -> anyhow::Result<Config> {
     let Some(path) = path else {
         return Ok(Config::default());
     };
-    let text = std::fs::read_to_string(path);
+    let text = tidings_text_file::read_document(path);
     let text = text.with_context(|| format!("cannot read {}", path.display()))?;
     Config::parse(&text).with_context(|| format!("invalid configuration in {}", path.display()))
 }

@@ -130,7 +130,7 @@ pub async fn run(verb: LogsVerb) -> anyhow::Result<ExitCode> {
         }
         LogsVerb::Import(args) => {
             let path = args.file.display();
-            let text = std::fs::read_to_string(&args.file);
+            let text = tidings_text_file::read_document(&args.file);
             let text = text.with_context(|| format!("cannot read {path}"))?;
             let imported = tidings_logs::import(&text)
                 .with_context(|| format!("{path} is not a configuration of nomad-vector-logger"))?;

@@ -51,9 +51,9 @@ impl KeysArgs {
             let Some(path) = key.as_ref().and_then(|key| key.strip_prefix('@')) else {
                 continue;
             };
-            let text = std::fs::read_to_string(path);
+            let text = tidings_text_file::read_secret(path);
             let text = text.with_context(|| format!("cannot read the key in {path}"))?;
-            *key = Some(text.trim().to_owned());
+            *key = Some(text);
         }
         Ok(())
     }

@@ -75,9 +75,8 @@ impl RpcArgs {
         let Some(file) = file else {
             return Ok(String::new());
         };
-        let secret = std::fs::read_to_string(&file)
-            .with_context(|| format!("cannot read the secret in {}", file.display()))?;
-        Ok(secret.trim().to_owned())
+        tidings_text_file::read_secret(&file)
+            .with_context(|| format!("cannot read the secret in {}", file.display()))
     }
 }
 

@@ -17,6 +17,7 @@ use bytes::Bytes;
 use futures_util::{Stream, stream};
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use ring::hkdf::{HKDF_SHA256, Salt};
+use tidings_text_file::BYTE_ORDER_MARK;
 use tokio::io::{AsyncRead, AsyncReadExt as _, ReadBuf};
 
 use crate::failure::UsageError;
@@ -46,17 +47,16 @@ impl SnapshotSecret {
         let Some(path) = given.or(variable.as_deref().map(Path::new)) else {
             return Ok(None);
         };
-        let text = std::fs::read_to_string(path);
+        let text = tidings_text_file::read_secret(path);
         let text = text.with_context(|| format!("cannot read the key in {}", path.display()))?;
-        let secret = text.trim();
-        if secret.len() < SECRET_CHARS_MIN {
+        if text.len() < SECRET_CHARS_MIN {
             return Err(UsageError::new(format!(
                 "the key in {} has fewer than {SECRET_CHARS_MIN} characters; create one with `openssl rand -hex 32`",
                 path.display()
             ))
             .into());
         }
-        Ok(Some(SnapshotSecret(secret.to_owned())))
+        Ok(Some(SnapshotSecret(text)))
     }
 
     fn derive_key(&self, salt: &[u8]) -> io::Result<LessSafeKey> {
@@ -152,9 +152,11 @@ pub async fn open(
     };
     let mut salt = [0; SALT_BYTES];
     file.read_exact(&mut salt).await?;
+    let marked = SnapshotSecret(format!("{BYTE_ORDER_MARK}{}", secret.0));
     let decryption = Decryption {
         file,
         key: secret.derive_key(&salt)?,
+        marked_key: Some(marked.derive_key(&salt)?),
         number: 0,
         is_complete: false,
     };
@@ -171,6 +173,9 @@ pub async fn open(
 struct Decryption<R> {
     file: R,
     key: LessSafeKey,
+    /// Earlier versions counted the byte order mark of a key file as part of the secret. The first chunk shows which of
+    /// the two keys applies.
+    marked_key: Option<LessSafeKey>,
     number: u64,
     /// Whether the last chunk was read.
     is_complete: bool,
@@ -191,6 +196,13 @@ impl<R: AsyncRead + Unpin> Decryption<R> {
         }
         let mut chunk = vec![0; length];
         self.file.read_exact(&mut chunk).await?;
+        if let Some(marked_key) = self.marked_key.take() {
+            let mut copy = chunk.clone();
+            let plain = marked_key.open_in_place(nonce(0, is_last), Aad::empty(), &mut copy);
+            if plain.is_ok() {
+                self.key = marked_key;
+            }
+        }
         let nonce = nonce(self.number, is_last);
         let plain = self.key.open_in_place(nonce, Aad::empty(), &mut chunk);
         let length = plain
@@ -281,5 +293,15 @@ mod tests {
             assert_eq!(read(plain, Some("a")).await.unwrap(), plain);
             assert_eq!(read(plain, None).await.unwrap(), plain);
         }
+    }
+
+    #[tokio::test]
+    async fn snapshot_whose_secret_included_a_byte_order_mark_still_opens() {
+        let plain = vec![7; 2 * CHUNK_BYTES_MAX];
+        let (mut encryption, mut file) = Encryption::start(&secret("\u{feff}a")).unwrap();
+        file.extend(encryption.encrypt(&plain).unwrap());
+        file.extend(encryption.finish().unwrap());
+        assert_eq!(read(&file, Some("a")).await.unwrap(), plain);
+        assert!(read(&file, Some("b")).await.is_err());
     }
 }

@@ -222,7 +222,7 @@ fn read_secret(given: Option<&str>) -> anyhow::Result<Option<Value>> {
     match given.and_then(|given| given.strip_prefix('@')) {
         None => Ok(given.map(or_null)),
         Some(path) => {
-            let text = std::fs::read_to_string(path);
+            let text = tidings_text_file::read(path);
             let text = text.with_context(|| format!("cannot read {path}"))?;
             Ok(Some(json!(text.trim_end_matches(['\r', '\n']))))
         }
@@ -234,7 +234,7 @@ fn read_file(path: Option<&str>) -> anyhow::Result<Option<Value>> {
     let Some(path) = path.filter(|path| !path.is_empty()) else {
         return Ok(path.map(or_null));
     };
-    let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {path}"))?;
+    let text = tidings_text_file::read(path).with_context(|| format!("cannot read {path}"))?;
     Ok(Some(json!(text)))
 }
 

@@ -120,8 +120,8 @@ pub(super) static SECTION: Section = Section {
             &Field::new(|c| &mut c.http.tls_cert, OrOff(File)),
             "PEM file with the certificate of the HTTP API, followed by any intermediate \
              certificates. The API then uses TLS 1.2 or 1.3, and clients need addresses that \
-             begin with `https://`. `\"off\"` uses no TLS. A reload reads the file again, and \
-             interrupts no stream.",
+             begin with `https://`. `\"off\"` uses no TLS. The agent reads the file again \
+             when it changes.",
         ),
         Setting::new(
             "http.tls_key",

@@ -47,7 +47,8 @@ impl Default for LimitsConfig {
 pub(super) static SECTION: Section = Section {
     name: "limits",
     description: "Limits on what clients send. A request that exceeds one is rejected with a \
-                  message that names the limit.",
+                  message that names the limit. A reload changes them for the HTTP API; the socket, Gluster, \
+                  the pool and Nomad need a restart.",
     settings: &[
         Setting::reloadable(
             "limits.event_bytes",

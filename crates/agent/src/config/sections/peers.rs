@@ -93,7 +93,7 @@ pub(super) static SECTION: Section = Section {
              Servers then connect with TLS 1.3, and only accept others that know the secret. \
              Agents that find servers through their peer addresses need it too. Create it with \
              `openssl rand -hex 32`. The file can have several secrets, one a line: the server \
-             uses the first, and accepts all. A reload reads it again. Cannot be combined with \
+             uses the first, and accepts all. It is read again when it changes. Cannot be combined with \
              `peers.tls_cert`. Without both, servers at loopback addresses use the token in \
              `http.token_file`, if there is one.",
         ),

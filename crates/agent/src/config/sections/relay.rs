@@ -54,7 +54,7 @@ pub(super) static SECTION: Section = Section {
     description: "How a relay works with servers. An agent is a relay if `server.enabled` is \
                   false and `peers.join` or `relay.servers` names servers. It stores no timeline: \
                   it forwards the events that it receives, and shares streams among its readers. \
-                  A reload reads the token and the certificates again.",
+                  It reads the files of the token and the certificates again when they change.",
     settings: &[
         Setting::new(
             "relay.servers",

@@ -1,26 +1,19 @@
-use std::{
-    fmt, fs, io,
-    path::{Path, PathBuf},
-    sync::Arc,
-};
+use std::{fmt, io, path::Path, sync::Arc};
 
 use arc_swap::ArcSwap;
-use tidings_tls::{Authority, AuthorityError, CertificateInfo, NodeRole, Validity};
+use tidings_tls::{
+    Authority, AuthorityError, CertificateInfo, NodeRole, PemFileError, TrustedCertificates,
+    Validity, parse_identity, read_identity,
+};
 use tokio_rustls::{
     TlsAcceptor, TlsConnector,
     rustls::{
-        self, CertificateError, ClientConfig, DigitallySignedStruct, OtherError, RootCertStore,
-        ServerConfig, SignatureScheme,
-        client::{
-            WebPkiServerVerifier,
-            danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
-        },
+        self, CertificateError, ClientConfig, DigitallySignedStruct, OtherError, ServerConfig,
+        SignatureScheme,
+        client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
         crypto::ring,
-        pki_types::{
-            CertificateDer, PrivateKeyDer, ServerName, UnixTime,
-            pem::{self, PemObject},
-        },
-        server::{VerifierBuilderError, WebPkiClientVerifier},
+        pki_types::{CertificateDer, ServerName, UnixTime},
+        sign::{CertifiedKey, SingleCertAndKey},
     },
 };
 
@@ -54,34 +47,15 @@ struct Endpoints {
 /// Why the certificates cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// A file could not be read.
-    #[error("cannot read the {what} from {}", path.display())]
-    Read {
-        /// The expected content.
-        what: &'static str,
-        /// The file.
-        path: PathBuf,
-        /// What failed.
-        #[source]
-        source: io::Error,
-    },
-    /// A file does not have the expected content.
-    #[error("found no {what} in PEM format ({reason})")]
-    Pem {
-        /// The expected content.
-        what: &'static str,
-        /// What is wrong with the file.
-        reason: String,
-    },
-    /// The key does not belong to the certificate, or its type is not supported.
-    #[error("the certificate does not work with its private key")]
-    Pair(#[source] rustls::Error),
-    /// The certificates of the authority are invalid.
-    #[error("cannot use the certificates of the authority ({reason})")]
-    Authority {
-        /// What is wrong with them.
-        reason: String,
-    },
+    /// A file is unusable.
+    #[error(transparent)]
+    File(#[from] PemFileError),
+    /// A certificate or key that was given as text is unusable.
+    #[error(transparent)]
+    Pem(#[from] tidings_tls::TlsError),
+    /// The list of secrets is empty.
+    #[error("there is no secret")]
+    NoSecret,
     /// No certificate can be derived from the secret.
     #[error("cannot create a certificate from the secret")]
     Secret(#[source] AuthorityError),
@@ -95,18 +69,8 @@ impl PeersTls {
     ///
     /// If a file cannot be read or used.
     pub fn from_files(cert: &Path, key: &Path, ca: &Path) -> Result<PeersTls, TlsError> {
-        let read = |what, path: &Path| {
-            fs::read(path).map_err(|source| TlsError::Read {
-                what,
-                path: path.to_owned(),
-                source,
-            })
-        };
-        PeersTls::from_pem(
-            &read(CERTIFICATE, cert)?,
-            &read(KEY, key)?,
-            &read(AUTHORITY, ca)?,
-        )
+        let identity = read_identity(cert, key)?;
+        Ok(PeersTls::new(identity, TrustedCertificates::from_path(ca)?))
     }
 
     /// Creates a certificate from the first of some secrets, and accepts those of servers with any of them.
@@ -122,7 +86,7 @@ impl PeersTls {
         let authorities = authorities.map_err(TlsError::Secret)?;
         let trusted: String = authorities.iter().map(Authority::certificate).collect();
         let Some(own) = authorities.first() else {
-            return Err(pem_error(AUTHORITY, &pem::Error::NoItemsFound));
+            return Err(TlsError::NoSecret);
         };
         // Strangers can see the certificate, so it does not contain the name of this server.
         let signed = own.sign(NodeRole::Server, "server", &[], Validity::Unlimited);
@@ -150,51 +114,37 @@ impl PeersTls {
     ///
     /// If one of them cannot be used.
     pub fn from_pem(cert: &[u8], key: &[u8], ca: &[u8]) -> Result<PeersTls, TlsError> {
-        let cert = parse_certificates(CERTIFICATE, cert)?;
-        let certificate = CertificateInfo::from_der(&cert[0]);
-        let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| pem_error(KEY, &error))?;
-        let mut roots = RootCertStore::empty();
-        for root in parse_certificates(AUTHORITY, ca)? {
-            roots.add(root).map_err(|error| TlsError::Authority {
-                reason: error.to_string(),
-            })?;
-        }
-        let (roots, provider) = (Arc::new(roots), Arc::new(ring::default_provider()));
-        let versions = &[&rustls::version::TLS13];
+        let identity = parse_identity(cert, key)?;
+        let trusted =
+            TrustedCertificates::from_pem(ca).map_err(tidings_tls::TlsError::Authority)?;
+        Ok(PeersTls::new(identity, trusted))
+    }
 
-        let authority = |error: VerifierBuilderError| TlsError::Authority {
-            reason: error.to_string(),
-        };
-        let of_clients =
-            WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone())
-                .build()
-                .map_err(authority)?;
+    fn new(identity: CertifiedKey, trusted: TrustedCertificates) -> PeersTls {
+        let certificate = CertificateInfo::from_der(&identity.cert[0]);
+        let identity = Arc::new(SingleCertAndKey::from(identity));
+        let provider = Arc::new(ring::default_provider());
+        let versions = &[&rustls::version::TLS13];
         let accept = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(versions)
-            .map_err(TlsError::Pair)?
-            .with_client_cert_verifier(of_clients)
-            .with_single_cert(cert.clone(), key.clone_key())
-            .map_err(TlsError::Pair)?;
-
-        let of_servers = WebPkiServerVerifier::builder_with_provider(roots, provider.clone())
-            .build()
-            .map_err(authority)?;
+            .expect("ring has cipher suites for TLS 1.3")
+            .with_client_cert_verifier(trusted.clone().client_verifier())
+            .with_cert_resolver(identity.clone());
         let connect = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(versions)
-            .map_err(TlsError::Pair)?
+            .expect("ring has cipher suites for TLS 1.3")
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(AnyServer(of_servers)))
-            .with_client_auth_cert(cert, key)
-            .map_err(TlsError::Pair)?;
+            .with_custom_certificate_verifier(Arc::new(AnyServer(trusted.server_verifier())))
+            .with_client_cert_resolver(identity);
         let endpoints = Endpoints {
             accept: TlsAcceptor::from(Arc::new(accept)),
             connect: TlsConnector::from(Arc::new(connect)),
             certificate,
         };
-        Ok(PeersTls {
+        PeersTls {
             endpoints: Arc::new(ArcSwap::from_pointee(endpoints)),
             has_open_discovery: false,
-        })
+        }
     }
 
     /// Uses the certificates of `other` for new connections. Existing connections continue.
@@ -239,29 +189,6 @@ fn role_of(certificates: &[CertificateDer<'_>]) -> NodeRole {
         .and_then(|first| CertificateInfo::from_der(first));
     info.and_then(|info| info.role())
         .unwrap_or(NodeRole::Server)
-}
-
-const CERTIFICATE: &str = "certificate";
-const KEY: &str = "private key";
-const AUTHORITY: &str = "certificate of the authority";
-
-fn parse_certificates(
-    what: &'static str,
-    pem: &[u8],
-) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    let found = found.map_err(|error| pem_error(what, &error))?;
-    match found.is_empty() {
-        true => Err(pem_error(what, &pem::Error::NoItemsFound)),
-        false => Ok(found),
-    }
-}
-
-fn pem_error(what: &'static str, error: &pem::Error) -> TlsError {
-    TlsError::Pem {
-        what,
-        reason: error.to_string(),
-    }
 }
 
 /// A placeholder for the server name, which is not checked.
@@ -314,7 +241,7 @@ struct NotAServer;
 
 /// Verifies everything about a server's certificate except the host name.
 #[derive(Debug)]
-struct AnyServer(Arc<WebPkiServerVerifier>);
+struct AnyServer(Arc<dyn ServerCertVerifier>);
 
 impl ServerCertVerifier for AnyServer {
     fn verify_server_cert(

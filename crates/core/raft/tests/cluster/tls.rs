@@ -116,12 +116,9 @@ fn invalid_pem_files_get_specific_errors() {
     assert!(reason(pem, b"", pem).contains("no private key in PEM form"));
     let key = KeyPair::generate().unwrap().serialize_pem();
     let key = key.as_bytes();
-    assert!(reason(pem, key, b"").contains("no certificate of the authority"));
+    assert!(reason(pem, key, b"").contains("CA certificate: it contains no certificate"));
     let pair = reason(pem, key, pem);
-    assert!(
-        pair.contains("does not work with its private key"),
-        "{pair}"
-    );
+    assert!(pair.contains("does not fit the private key"), "{pair}");
 }
 
 /// Waits until the server is a member of its cluster.

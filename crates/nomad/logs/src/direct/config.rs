@@ -33,6 +33,15 @@ pub struct DirectConfig {
     /// File with user name and password in this form.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http_auth_file: Option<PathBuf>,
+    /// PEM file with the CA certificates to trust, or with the target's self-signed certificate. `None`: the system's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls_ca: Option<PathBuf>,
+    /// PEM file with a client certificate, if the target requires one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls_cert: Option<PathBuf>,
+    /// PEM file with the private key of `tls_cert`. `None`: that file contains it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls_key: Option<PathBuf>,
     /// Tenant of Loki, sent as `X-Scope-OrgID`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
@@ -68,6 +77,18 @@ impl DirectConfig {
         self.max_line_bytes.unwrap_or(default).max(1)
     }
 
+    /// The files with secrets and certificates.
+    pub(crate) fn credential_files(&self) -> Vec<PathBuf> {
+        let all = [
+            &self.token_file,
+            &self.http_auth_file,
+            &self.tls_ca,
+            &self.tls_cert,
+            &self.tls_key,
+        ];
+        all.into_iter().flatten().cloned().collect()
+    }
+
     /// The token, from the configuration or from its file.
     pub(crate) fn read_token(&self) -> Result<Option<String>, Error> {
         secret("token", self.token.as_ref(), self.token_file.as_ref())
@@ -93,13 +114,19 @@ fn secret(
             "[logs.direct] has {name} and {name}_file; keep one of them, preferably the file"
         )));
     }
-    let text = fs::read_to_string(path).map_err(Error::file("read", path))?;
+    let text = tidings_text_file::read_secret(path).map_err(Error::file("read", path))?;
+    if text.is_empty() {
+        let path = path.display();
+        return Err(Error::Settings(format!(
+            "{path} is empty; write the secret into it, or remove {name}_file"
+        )));
+    }
     let mode = fs::metadata(path).map_or(0, |metadata| metadata.permissions().mode());
     if mode & 0o004 != 0 {
         let path = path.display();
         warn!("every user of this machine can read the secret in {path}; change its mode to 600");
     }
-    Ok(Some(text.trim().to_owned()))
+    Ok(Some(text))
 }
 
 /// Since version 3.0, Loki discards longer lines by default.

@@ -14,7 +14,10 @@ use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 use tidings_error_chain::error_chain;
 use tidings_retry_after::retry_after;
-use tidings_tls::{trust_nobody, trust_system};
+use tidings_text_file::{Watched, special_character};
+use tidings_tls::{
+    PemFileError, TrustedCertificates, present, read_identity, trust, trust_nobody, trust_system,
+};
 use tokio::time::timeout;
 use url::Url;
 
@@ -83,11 +86,66 @@ impl SendResult {
 
 /// Sends batches to Loki or Elasticsearch.
 pub(crate) struct HttpSink {
-    client: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
-    target: Target,
+    config: DirectConfig,
     uri: Uri,
-    authorization: Option<HeaderValue>,
+    /// User name and password in the URL.
+    login: Option<String>,
     tenant: Option<HeaderValue>,
+    access: Watched<TargetAccess>,
+}
+
+/// The parts of a sink that come from files, which other programs may renew.
+#[derive(Clone)]
+struct TargetAccess {
+    client: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
+    authorization: Option<HeaderValue>,
+}
+
+impl TargetAccess {
+    fn read(config: &DirectConfig, login: Option<String>) -> Result<TargetAccess, Error> {
+        let authorization = match (config.read_token()?, config.read_http_auth()?.or(login)) {
+            (Some(token), _) => Some(header("token", &format!("Bearer {token}"))?),
+            (None, Some(auth)) => Some(header(
+                "http_auth",
+                &format!("Basic {}", STANDARD.encode(auth)),
+            )?),
+            (None, None) => None,
+        };
+        let unusable = |error: PemFileError| Error::Settings(error_chain(&error));
+        let tls = match &config.tls_ca {
+            Some(path) => trust(TrustedCertificates::from_path(path).map_err(unusable)?),
+            None => trust_system().unwrap_or_else(|_| trust_nobody()),
+        };
+        let tls = match (&config.tls_cert, &config.tls_key) {
+            (None, None) => tls.with_no_client_auth(),
+            (None, Some(_)) => return Err(invalid("has tls_key, and needs tls_cert too")),
+            (Some(cert), key) => {
+                let identity = read_identity(cert, key.as_ref().unwrap_or(cert));
+                present(tls, identity.map_err(unusable)?)
+            }
+        };
+        let connector = HttpsConnectorBuilder::new()
+            .with_tls_config(tls)
+            .https_or_http()
+            .enable_http1()
+            .build();
+        Ok(TargetAccess {
+            client: Client::builder(TokioExecutor::new()).build(connector),
+            authorization,
+        })
+    }
+}
+
+fn header(setting: &str, text: &str) -> Result<HeaderValue, Error> {
+    match special_character(text) {
+        Some(character) => Err(invalid(&format!("has {character} in {setting}; remove it"))),
+        None => HeaderValue::from_str(text)
+            .map_err(|_| invalid(&format!("has invalid characters in {setting}"))),
+    }
+}
+
+fn invalid(what: &str) -> Error {
+    Error::Settings(format!("[logs.direct] {what}"))
 }
 
 impl HttpSink {
@@ -96,45 +154,41 @@ impl HttpSink {
             Target::Loki => "/loki/api/v1/push",
             _ => "/_bulk",
         };
-        let invalid = |what: &str| Error::Settings(format!("[logs.direct] {what}"));
         let (url, login) = target_url(&config.url, path)
             .ok_or_else(|| invalid("needs url = \"http://host:port\""))?;
         let uri = url.as_str().parse();
         let uri: Uri = uri.map_err(|_| invalid("has an invalid url"))?;
-        let authorization = match (config.read_token()?, config.read_http_auth()?.or(login)) {
-            (Some(token), _) => Some(format!("Bearer {token}")),
-            (None, Some(auth)) => Some(format!("Basic {}", STANDARD.encode(auth))),
-            (None, None) => None,
-        };
-        let header = |text: &String| {
-            HeaderValue::from_str(text)
-                .map_err(|_| invalid("has invalid characters in token, http_auth or tenant"))
-        };
-        let tls = trust_system().unwrap_or_else(|_| trust_nobody());
-        let connector = HttpsConnectorBuilder::new()
-            .with_tls_config(tls.with_no_client_auth())
-            .https_or_http()
-            .enable_http1()
-            .build();
+        let has_tls_files = config.tls_ca.is_some() || config.tls_cert.is_some();
+        if has_tls_files && url.scheme() != "https" {
+            return Err(invalid(
+                "has certificates, so its url must begin with https://",
+            ));
+        }
+        let read = || TargetAccess::read(config, login.clone());
+        let tenant = config.tenant.as_ref().map(|it| header("tenant", it));
         Ok(HttpSink {
-            client: Client::builder(TokioExecutor::new()).build(connector),
-            target: config.to,
+            access: Watched::new(config.credential_files(), Duration::ZERO, read)?,
+            tenant: tenant.transpose()?,
+            config: config.clone(),
             uri,
-            authorization: authorization.as_ref().map(header).transpose()?,
-            tenant: config.tenant.as_ref().map(header).transpose()?,
+            login,
         })
     }
 
     /// Sends a request once, without retries.
     pub(crate) async fn post(&self, body: Bytes) -> SendResult {
-        let content_type = match self.target {
+        let read = || TargetAccess::read(&self.config, self.login.clone());
+        let access = self
+            .access
+            .current(|| read().map_err(|error| error_chain(&error)));
+        let content_type = match self.config.to {
             Target::Loki => "application/json",
             _ => "application/x-ndjson",
         };
         let mut request = Request::post(&self.uri)
             .header(CONTENT_TYPE, content_type)
             .header(USER_AGENT, concat!("tidings/", env!("CARGO_PKG_VERSION")));
-        if let Some(authorization) = &self.authorization {
+        if let Some(authorization) = &access.authorization {
             request = request.header(AUTHORIZATION, authorization);
         }
         if let Some(tenant) = &self.tenant {
@@ -144,7 +198,7 @@ impl HttpSink {
             .body(Full::new(body))
             .expect("new() has validated the headers");
         let exchange = async {
-            let response = self
+            let response = access
                 .client
                 .request(request)
                 .await
@@ -170,7 +224,7 @@ impl HttpSink {
     fn result(&self, status: u16, after: Option<Duration>, body: &[u8]) -> SendResult {
         let text = String::from_utf8_lossy(body);
         let text = text.trim();
-        match (status, self.target) {
+        match (status, self.config.to) {
             (200..=299, Target::Elasticsearch) => return bulk_result(body),
             (200..=299, _) => return SendResult::stored(),
             (413, _) => return SendResult::TooLarge,

@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use tidings_serf_node::Pool;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -58,6 +58,8 @@ struct Shared {
     logs: LogBuffer,
     agent_info: AgentInfo,
     config: RpcConfig,
+    /// The current key. That in `config` is only the first one.
+    auth_key: watch::Sender<String>,
     /// Cancelled when the server shuts down.
     stop: CancellationToken,
 }
@@ -71,10 +73,16 @@ impl RpcServer {
                 pool,
                 logs,
                 agent_info,
+                auth_key: watch::Sender::new(config.auth_key.clone()),
                 config,
                 stop,
             }),
         }
+    }
+
+    /// A handle that replaces the key with which clients authenticate. That closes all connections.
+    pub fn auth_key(&self) -> watch::Sender<String> {
+        self.shared.auth_key.clone()
     }
 
     /// Serves clients until `shutdown` completes.
@@ -88,12 +96,19 @@ impl RpcServer {
         let (mut rejected, mut rejection_log) = (0, LogThrottle::default());
         let mut connections = JoinSet::new();
         let mut shutdown = std::pin::pin!(shutdown);
+        let mut auth_key = shared.auth_key.subscribe();
         loop {
             let accepted = tokio::select! {
+                // A client that connects after a change of the key must stay connected.
+                biased;
                 () = &mut shutdown => break,
-                accepted = listener.accept() => accepted,
+                Ok(()) = auth_key.changed() => {
+                    connections.abort_all();
+                    continue;
+                }
                 // Free the memory of closed connections.
                 Some(_) = connections.join_next() => continue,
+                accepted = listener.accept() => accepted,
             };
             let Some((socket, peer)) = check_accepted(accepted).await else {
                 continue;

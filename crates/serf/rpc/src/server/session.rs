@@ -59,7 +59,7 @@ pub(super) type SessionResult = Result<(), SessionEnd>;
 
 impl Session {
     pub(super) fn new(shared: Arc<Shared>, out: Outgoing, peer: SocketAddr) -> Session {
-        let has_key = shared.config.auth_key.is_empty();
+        let has_key = shared.auth_key.borrow().is_empty();
         Session {
             shared,
             out,
@@ -189,8 +189,8 @@ impl Session {
 
     async fn auth(&mut self, seq: u64, key: &Name) -> SessionResult {
         // The comparison takes constant time, so that it does not reveal how much of the key is correct.
-        let expected = self.shared.config.auth_key.as_bytes();
-        let is_correct = bool::from(expected.ct_eq(key.as_ref()));
+        let expected = self.shared.auth_key.borrow().clone();
+        let is_correct = bool::from(expected.as_bytes().ct_eq(key.as_ref()));
         self.has_key |= is_correct;
         let error = if is_correct {
             ""

@@ -3,6 +3,11 @@
 //! A reload has two steps. [`prepare_reload`](RunningAgent::prepare_reload) does everything that can fail before
 //! [`apply_reload`](RunningAgent::apply_reload) changes the agent. So a configuration is applied completely or not
 //! at all, and the same one can be tried again.
+//!
+//! `credential_files` applies new tokens and certificates without a reload.
+
+mod credential_files;
+mod start_settings;
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -12,13 +17,17 @@ use tidings_tls::ServerTls;
 use tracing::{error, info, warn};
 
 use crate::agent::{RunningAgent, load_token};
-use crate::certificates::http_tls;
+use crate::certificates::{has_peers_tls, http_tls};
 use crate::config::Config;
 use crate::config::reload::{MergedConfig, merge};
+use crate::nomad::check_credentials;
 use crate::pool::{ReloadableSettings, reloadable_settings};
 use crate::roles::NewTls;
+use crate::secret_file::read_rpc_auth;
 use crate::token::TokenText;
 use crate::wiring;
+pub(crate) use credential_files::{Credential, CredentialFiles};
+pub(crate) use start_settings::StartSettings;
 
 /// How long a reload waits for the timeline to accept its settings. No other reload can begin in this time.
 const SETTINGS_TIMEOUT: Duration = Duration::from_secs(30);
@@ -32,6 +41,8 @@ pub(crate) struct Reload {
     tls: Option<NewTls>,
     http_tls: Option<ServerTls>,
     pool: Option<ReloadableSettings>,
+    rpc_auth: Option<String>,
+    credential_files: CredentialFiles,
 }
 
 /// A reload that waits for the timeline. Returns `None` if that fails, after logging the reason.
@@ -63,7 +74,8 @@ impl RunningAgent {
     }
 
     fn read_reload(&self, config: &Config) -> Result<Reload, String> {
-        let merged = merge(&self.config, config)?;
+        let mut merged = merge(&self.config, config)?;
+        let credential_files = CredentialFiles::new(&merged.config);
         // The files may have changed even if the settings have not.
         let token = load_token(&merged.config).map_err(|error| crate::error_chain(&error))?;
         let role = &self.subsystems.role;
@@ -77,6 +89,15 @@ impl RunningAgent {
             Some(_) => Some(reloadable_settings(&merged.config)?),
             None => None,
         };
+        let rpc_auth = read_rpc_auth(&merged.config).map_err(|error| crate::error_chain(&error))?;
+        check_credentials(&merged.config).map_err(|error| crate::error_chain(&error))?;
+        merged.needs_restart.extend(self.start.changed_files());
+        if role.tls().is_some() != has_peers_tls(&merged.config) {
+            // Servers on one machine derive their certificates from the token, and cannot switch TLS on or off.
+            merged
+                .needs_restart
+                .push("http.token_file for peers.address".to_owned());
+        }
         Ok(Reload {
             merged,
             token,
@@ -84,6 +105,8 @@ impl RunningAgent {
             tls,
             http_tls,
             pool,
+            rpc_auth,
+            credential_files,
         })
     }
 
@@ -96,6 +119,8 @@ impl RunningAgent {
             tls,
             http_tls,
             pool,
+            rpc_auth,
+            credential_files,
         } = reload;
         if let (Some(member), Some(pool)) = (&mut self.subsystems.pool, pool)
             && let Err(reason) = member.reload(pool).await
@@ -105,43 +130,93 @@ impl RunningAgent {
         if let Some(access) = access {
             self.subsystems.role.apply_access(access);
         }
+        if let Some(member) = &self.subsystems.pool {
+            member.replace_rpc_auth(rpc_auth.as_deref());
+        }
+        let has_new_names = self.replace_http_tls(http_tls);
         let is_http_changed = token != self.token
+            || has_new_names && token.is_none()
             || self.config.http != merged.config.http
             || self.config.stream != merged.config.stream
             || self.config.limits != merged.config.limits;
-        if is_http_changed && let Err(reason) = self.replace_http_server(&merged, token.as_ref()) {
+        if is_http_changed
+            && let Err(reason) = self.replace_http_server(&merged.config, token.as_ref())
+        {
             return log_failure(&reason);
         }
         if let Some(tls) = tls {
             tls.apply();
-        }
-        if let (Some(running), Some(read)) = (self.subsystems.http.tls(), http_tls) {
-            running.replace(&read);
         }
         let state_bytes_max = wiring::state_bytes_max(&merged.config);
         self.subsystems.role.set_state_bytes_max(state_bytes_max);
         if let Some(logging) = &self.logging {
             logging.set_level(merged.config.log.level);
         }
+        self.log_reload(&merged, is_http_changed);
         self.config = merged.config;
         self.token = token;
+        self.credential_files = credential_files;
+    }
+
+    /// Logs which changes are in effect, and names each one that is not.
+    fn log_reload(&self, merged: &MergedConfig, http_server_replaced: bool) {
+        let changed = merged.applied.iter().copied();
+        let (taken, unused): (Vec<_>, Vec<_>) = changed.partition(|name| self.uses(name));
+        let limits = self.start.changed_limits(&merged.config);
+        if merged.needs_restart.is_empty() && limits.is_empty() && unused.is_empty() {
+            return info!(
+                ?taken,
+                http_server_replaced, "the configuration was reloaded"
+            );
+        }
         info!(
-            taken = ?merged.applied,
-            http_server_replaced = is_http_changed,
-            "the configuration was reloaded"
+            ?taken,
+            http_server_replaced, "the configuration was reloaded only in part"
         );
         if !merged.needs_restart.is_empty() {
             warn!(keys = ?merged.needs_restart, "these settings have changed and need a restart");
         }
+        if !limits.is_empty() {
+            warn!(
+                keys = ?limits,
+                "these limits apply to the HTTP API now, and need a restart for the socket, Gluster, the pool and Nomad"
+            );
+        }
+        if !unused.is_empty() {
+            warn!(keys = ?unused, "these settings have changed, but have no effect in this agent's role");
+        }
+    }
+
+    /// Whether this agent runs the subsystem that a setting belongs to.
+    fn uses(&self, setting: &str) -> bool {
+        let is_server = self.subsystems.role.replica().is_some();
+        match setting.split('.').next() {
+            Some("retention" | "store" | "timeline") => is_server,
+            Some("relay") => !is_server,
+            Some("serf") => self.subsystems.pool.is_some(),
+            _ => true,
+        }
+    }
+
+    /// Uses new certificates for new connections. Returns whether they have other names. An HTTP server without a token
+    /// accepts only the names that it was started with, so it must be replaced then.
+    fn replace_http_tls(&self, read: Option<ServerTls>) -> bool {
+        let (Some(running), Some(read)) = (self.subsystems.http.tls(), read) else {
+            return false;
+        };
+        let names = |tls: &ServerTls| tls.certificate().map(|info| info.names);
+        let has_new_names = names(running) != names(&read);
+        running.replace(&read);
+        has_new_names
     }
 
     fn replace_http_server(
         &mut self,
-        merged: &MergedConfig,
+        config: &Config,
         token: Option<&TokenText>,
     ) -> Result<(), String> {
         let subsystems = &mut self.subsystems;
-        let api = wiring::api_config(&merged.config, token);
+        let api = wiring::api_config(config, token);
         let next = subsystems
             .http
             .start_next(&subsystems.role, api, &subsystems.http_listener)
