@@ -5,10 +5,38 @@
 //! over a server stream of its own.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Waker;
 
 use bytes::{Bytes, BytesMut};
 use tidings_event::Index;
+
+/// This many rings can have the full size. More of them share that memory.
+const FULL_RINGS_MAX: usize = 16;
+/// The smallest share: what a stream from a server adds in one turn, before subscribers can read.
+const SHARE_BYTES_MIN: usize = 256 << 10;
+
+/// The memory of all rings of a relay.
+#[derive(Debug)]
+pub(crate) struct RingMemory {
+    ring_bytes: usize,
+    rings: AtomicUsize,
+}
+
+impl RingMemory {
+    pub(crate) fn new(ring_bytes: usize) -> Arc<RingMemory> {
+        let rings = AtomicUsize::new(0);
+        Arc::new(RingMemory { ring_bytes, rings })
+    }
+
+    /// The size limit of each ring.
+    fn share(&self) -> usize {
+        let rings = self.rings.load(Ordering::Relaxed).max(1);
+        let share = self.ring_bytes.saturating_mul(FULL_RINGS_MAX) / rings;
+        share.max(SHARE_BYTES_MIN).min(self.ring_bytes)
+    }
+}
 
 /// Result of [`FrameRing::read`].
 #[derive(Debug, PartialEq, Eq)]
@@ -26,7 +54,7 @@ pub(crate) enum RingRead {
 /// See the module documentation.
 #[derive(Debug)]
 pub(crate) struct FrameRing {
-    bytes_max: usize,
+    memory: Arc<RingMemory>,
     lines: VecDeque<(Index, Bytes)>,
     bytes: usize,
     /// The ring has every matching frame after this index.
@@ -39,9 +67,10 @@ pub(crate) struct FrameRing {
 }
 
 impl FrameRing {
-    pub(crate) fn new(position: Index, bytes_max: usize) -> FrameRing {
+    pub(crate) fn new(position: Index, memory: &Arc<RingMemory>) -> FrameRing {
+        memory.rings.fetch_add(1, Ordering::Relaxed);
         FrameRing {
-            bytes_max,
+            memory: Arc::clone(memory),
             lines: VecDeque::new(),
             bytes: 0,
             floor: position,
@@ -55,19 +84,27 @@ impl FrameRing {
         self.bytes += line.len();
         self.lines.push_back((index, line));
         self.position = index;
-        while self.bytes > self.bytes_max {
+        self.evict();
+        self.wake_all();
+    }
+
+    /// Evicts the oldest frames beyond the ring's share of the memory. The newest one always stays.
+    fn evict(&mut self) {
+        let bytes_max = self.memory.share();
+        while self.bytes > bytes_max && self.lines.len() > 1 {
             let Some((index, line)) = self.lines.pop_front() else {
                 break;
             };
             self.bytes -= line.len();
             self.floor = index;
         }
-        self.wake_all();
     }
 
     /// Notes that no further frame up to `position` matches.
     pub(crate) fn advance(&mut self, position: Index) {
         self.position = self.position.max(position);
+        // Its share shrinks when other rings are added.
+        self.evict();
     }
 
     /// Drops all frames because the stream has a gap before `next`.
@@ -144,6 +181,12 @@ impl FrameRing {
     }
 }
 
+impl Drop for FrameRing {
+    fn drop(&mut self) {
+        self.memory.rings.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -153,8 +196,25 @@ mod tests {
     }
 
     #[test]
+    fn g8_many_rings_share_a_fixed_amount_of_memory() {
+        let memory = RingMemory::new(4 << 20);
+        let line = Bytes::from(vec![b'x'; 64 << 10]);
+        let mut rings = Vec::new();
+        for _ in 0..100 {
+            let mut ring = FrameRing::new(Index::ZERO, &memory);
+            (1..=100).for_each(|index| ring.push(Index(index), line.clone()));
+            rings.push(ring);
+        }
+        assert_eq!(rings[0].bytes, 4 << 20);
+        rings.iter_mut().for_each(|ring| ring.advance(Index(101)));
+        assert!(rings.iter().map(|ring| ring.bytes).sum::<usize>() <= 64 << 20);
+        rings.truncate(1);
+        assert_eq!(memory.share(), 4 << 20);
+    }
+
+    #[test]
     fn ring_returns_frames_after_cursor_until_evicted() {
-        let mut ring = FrameRing::new(Index(10), 12);
+        let mut ring = FrameRing::new(Index(10), &RingMemory::new(12));
         assert_eq!(ring.read(Index(10), 100), RingRead::CaughtUp(Index(10)));
         assert_eq!(ring.read(Index(9), 100), RingRead::Evicted);
         for index in [12, 15, 16] {

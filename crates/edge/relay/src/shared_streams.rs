@@ -19,17 +19,22 @@ use parking_lot::Mutex;
 use tidings_api::UpstreamFailure;
 use tidings_client::{ClientError, EventStream, From, StreamEvent, StreamRequest};
 use tidings_event::{Filter, Index, Selected};
+use tidings_timeline::{Turn, Turns};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::failure::upstream_failure;
-use crate::frame_ring::FrameRing;
+use crate::frame_ring::{FrameRing, RingMemory};
 use crate::servers::Servers;
 
 /// How long a stream and its rings outlive their last subscription, so that a client that reconnects finds the
 /// frames that it missed.
 const UNUSED_TTL: Duration = Duration::from_secs(60);
+
+/// Views of one stream without a subscription. Each costs an evaluation of its filter for every frame, so beyond this
+/// number the oldest are evicted early.
+const UNUSED_VIEWS_MAX: usize = 16;
 
 /// Interval at which unused views and streams are evicted.
 const EVICTION_INTERVAL: Duration = Duration::from_secs(10);
@@ -46,7 +51,8 @@ pub(crate) struct SharedStreams {
 struct Inner {
     servers: Servers,
     streams_max: usize,
-    ring_bytes: usize,
+    ring_memory: Arc<RingMemory>,
+    turns: Turns,
     /// By topics in canonical form.
     streams: Mutex<BTreeMap<Vec<String>, Arc<SharedStream>>>,
     timeline: watch::Sender<Option<String>>,
@@ -59,7 +65,8 @@ struct SharedStream {
     topics: Vec<String>,
     state: Mutex<StreamState>,
     phase: watch::Sender<Phase>,
-    ring_bytes: usize,
+    ring_memory: Arc<RingMemory>,
+    turns: Turns,
 }
 
 #[derive(Clone, Debug)]
@@ -90,6 +97,8 @@ pub(crate) struct FilterView {
     key: FilterKey,
     filter: Filter,
     pub(crate) ring: Mutex<FrameRing>,
+    /// For subscriptions that catch up.
+    pub(crate) turns: Turns,
 }
 
 /// Identifies a filter by its source text.
@@ -147,7 +156,8 @@ impl SharedStreams {
             inner: Arc::new(Inner {
                 servers,
                 streams_max,
-                ring_bytes,
+                ring_memory: RingMemory::new(ring_bytes),
+                turns: Turns::default(),
                 streams: Mutex::new(BTreeMap::new()),
                 timeline: watch::Sender::new(None),
                 newest,
@@ -225,7 +235,8 @@ impl SharedStreams {
                 has_ended: false,
             }),
             phase: watch::Sender::new(Phase::Opening),
-            ring_bytes: self.inner.ring_bytes,
+            ring_memory: Arc::clone(&self.inner.ring_memory),
+            turns: self.inner.turns.clone(),
         });
         streams.insert(topics, Arc::clone(&stream));
         let (shared, stop) = (self.clone(), self.inner.stop.clone());
@@ -247,6 +258,7 @@ impl SharedStreams {
     async fn follow(&self, shared: &SharedStream) -> Option<UpstreamFailure> {
         let mut client = self.inner.servers.wait_for_client().await;
         let mut from = From::Now;
+        let mut turn = self.inner.turns.join();
         let mut eviction = tokio::time::interval(EVICTION_INTERVAL);
         loop {
             let mut client_changes = self.inner.servers.client_changes();
@@ -261,9 +273,10 @@ impl SharedStreams {
             client = loop {
                 tokio::select! {
                     event = stream.next() => {
-                        if let Err(rejection) = self.handle_event(shared, &stream, event) {
+                        if let Err(rejection) = self.handle_event(shared, &stream, event, &mut turn) {
                             return rejection;
                         }
+                        turn.proceed().await;
                     }
                     _ = eviction.tick() => if shared.evict_unused(Instant::now()) {
                         return None;
@@ -291,6 +304,7 @@ impl SharedStreams {
         shared: &SharedStream,
         stream: &EventStream,
         event: Option<Result<StreamEvent, ClientError>>,
+        turn: &mut Turn,
     ) -> Result<(), Option<UpstreamFailure>> {
         if let Some(timeline) = stream.timeline() {
             self.inner.timeline.send_if_modified(|known| {
@@ -305,7 +319,7 @@ impl SharedStreams {
             Some(Ok(StreamEvent::Frame(line))) => {
                 let index = line.index();
                 let line = [line.line().as_ref(), b"\n"].concat();
-                shared.push(index, Bytes::from(line));
+                turn.spend(shared.push(index, Bytes::from(line)));
                 self.inner.newest.fetch_max(index.get(), Ordering::Relaxed);
             }
             Some(Ok(StreamEvent::Progress(index))) => {
@@ -330,6 +344,12 @@ impl SharedStreams {
             None => return Err(None),
         }
         Ok(())
+    }
+}
+
+impl ViewUse {
+    fn is_unused(&self) -> bool {
+        Arc::strong_count(&self.view) == 1
     }
 }
 
@@ -364,10 +384,18 @@ impl SharedStream {
             return Some(Arc::clone(&used.view));
         }
         state.empty_since = None;
+        let unused = state.views.iter().filter(|used| used.is_unused()).count();
+        let mut excess = unused.saturating_sub(UNUSED_VIEWS_MAX);
+        state.views.retain(|used| {
+            let is_evicted = excess > 0 && used.is_unused();
+            excess -= usize::from(is_evicted);
+            !is_evicted
+        });
         let view = Arc::new(FilterView {
             key: key.clone(),
             filter: filter.clone(),
-            ring: Mutex::new(FrameRing::new(state.position, self.ring_bytes)),
+            ring: Mutex::new(FrameRing::new(state.position, &self.ring_memory)),
+            turns: self.turns.clone(),
         });
         state.views.push(ViewUse {
             view: Arc::clone(&view),
@@ -376,7 +404,8 @@ impl SharedStream {
         Some(view)
     }
 
-    fn push(&self, index: Index, line: Bytes) {
+    /// Returns the number of bytes that the filters have examined.
+    fn push(&self, index: Index, line: Bytes) -> usize {
         let mut state = self.state.lock();
         state.position = index;
         for ViewUse { view, .. } in &state.views {
@@ -391,8 +420,10 @@ impl SharedStream {
                 }
             }
         }
+        let examined = line.len() * state.views.len();
         drop(state);
         self.set_open();
+        examined
     }
 
     fn advance(&self, index: Index) {
@@ -436,7 +467,7 @@ impl SharedStream {
     fn evict_unused(&self, now: Instant) -> bool {
         let mut state = self.state.lock();
         state.views.retain_mut(|used| {
-            if Arc::strong_count(&used.view) > 1 {
+            if !used.is_unused() {
                 used.unused_since = None;
                 return true;
             }

@@ -196,7 +196,9 @@ async fn catch_up(
 ) {
     // Read from the stream but not forwarded yet.
     let mut pending = first_event.map(|event| Some(Ok(event)));
+    let mut turn = view.turns.join();
     loop {
+        turn.proceed().await;
         let event = match pending.take() {
             Some(event) => event,
             None => tokio::select! {
@@ -208,11 +210,13 @@ async fn catch_up(
             Some(Ok(StreamEvent::Frame(line))) => {
                 let mut lines = BytesMut::new();
                 view.push_visible(line.line(), &mut lines);
+                turn.spend(line.line().len());
                 // Join the lines that have already arrived.
-                while lines.len() < CHUNK_BYTES {
+                while lines.len() < CHUNK_BYTES && !turn.is_over() {
                     match stream.next().now_or_never() {
                         Some(Some(Ok(StreamEvent::Frame(line)))) => {
                             view.push_visible(line.line(), &mut lines);
+                            turn.spend(line.line().len());
                         }
                         None => break,
                         other => {

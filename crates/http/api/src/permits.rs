@@ -7,8 +7,9 @@ use tokio::task::{JoinError, spawn_blocking};
 /// Concurrent reads of history pages and rates; further requests wait. Each keeps a core or a disk busy
 /// for some milliseconds, which publishers and subscribers need too.
 const HISTORY_READS_MAX: usize = 2;
-/// Streams that sort the state for their snapshot at the same time; further ones wait.
-const STATE_SORTS_MAX: usize = 2;
+/// Concurrent lists of the state and sorts of it for a stream's snapshot; further ones wait. Most take microseconds, but
+/// each can keep a core busy.
+const STATE_READS_MAX: usize = 4;
 /// Concurrent digests of the history. Each keeps a disk busy.
 pub(crate) const DIGESTS_MAX: usize = 2;
 /// Concurrent snapshot downloads. Each retains files that retention wants to remove.
@@ -20,7 +21,7 @@ const SNAPSHOT_RESTORES_MAX: usize = 1;
 #[derive(Debug)]
 pub(crate) struct Permits {
     pub(crate) history_reads: BlockingWork,
-    pub(crate) state_sorts: BlockingWork,
+    pub(crate) state_reads: BlockingWork,
     /// Streams that filter snapshots or send old frames.
     pub(crate) stream_turns: Turns,
     pub(crate) digests: Arc<Semaphore>,
@@ -59,7 +60,7 @@ impl Permits {
     pub(crate) fn new() -> Permits {
         Permits {
             history_reads: BlockingWork::new(HISTORY_READS_MAX),
-            state_sorts: BlockingWork::new(STATE_SORTS_MAX),
+            state_reads: BlockingWork::new(STATE_READS_MAX),
             stream_turns: Turns::default(),
             digests: Arc::new(Semaphore::new(DIGESTS_MAX)),
             snapshot_saves: Arc::new(Semaphore::new(SNAPSHOT_SAVES_MAX)),

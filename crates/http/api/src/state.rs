@@ -272,7 +272,9 @@ pub(crate) async fn list(
     // Filtering many entries takes long enough to delay other requests.
     let (body, next) = {
         let view = Arc::clone(&view);
-        tokio::task::spawn_blocking(move || page.read(&view))
+        app.permits
+            .state_reads
+            .run(move || page.read(&view))
             .await
             .map_err(|_| ApiError::internal("cannot list the entries"))??
     };

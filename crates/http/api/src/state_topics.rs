@@ -31,7 +31,10 @@ pub(crate) async fn list(
     let view = read_state(&app, query.as_deref()).await?;
     let (counted, grants) = (Arc::clone(&view), Arc::clone(caller.grants()));
     // A million entries take some ten milliseconds, which would delay other requests.
-    let topics = tokio::task::spawn_blocking(move || describe(&topics(&counted, &grants)))
+    let topics = app
+        .permits
+        .state_reads
+        .run(move || describe(&topics(&counted, &grants)))
         .await
         .map_err(|_| ApiError::internal("cannot count the entries"))?;
     let response = json_response(&json!({ "Topics": topics }));

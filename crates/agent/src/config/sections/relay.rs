@@ -110,7 +110,8 @@ pub(super) static SECTION: Section = Section {
             "relay.ring_bytes",
             &Field::new(|c| &mut c.relay.ring_bytes, Size(64 * KIB..=64 * GIB)),
             "Memory for the newest frames of one filter, shared by its readers. A reader that \
-             falls further behind uses a separate stream until it has caught up.",
+             falls further behind uses a separate stream until it has caught up. More than 16 \
+             filters share 16 times this size, but each gets at least 256 KiB.",
         ),
     ],
 };

@@ -424,3 +424,25 @@ async fn relay_serves_server_sent_events() {
         .await
         .unwrap();
 }
+
+#[tokio::test]
+async fn g8_filters_of_subscribers_that_left_do_not_accumulate() {
+    let server = Server::start().await;
+    let spool = tempfile::tempdir().unwrap();
+    let agent = Agent::start(&spool, &[server.address]).await;
+    let with_key = |key: u64| StreamRequest {
+        filter: Some(format!("Key == 'k{key}'")),
+        ..request(From::Now)
+    };
+    let mut staying = agent.client.stream(with_key(2));
+    open(&mut staying).await;
+    for key in 100..200 {
+        open(&mut agent.client.stream(with_key(key))).await;
+    }
+    // The relay needs a moment to notice the last closed connections.
+    let filters = agent.status_value("/Relay/Filters").await;
+    assert!(filters.as_u64().unwrap() < 50, "{filters}");
+    publish(&server, 1, 2).await;
+    assert_eq!(indexes(&mut staying, 1).await, [2]);
+    agent.stop().await;
+}

@@ -160,7 +160,7 @@ async fn take_snapshot(
     let (view, filter) = (Arc::clone(view), request.filter.clone());
     let turn = app.permits.stream_turns.join();
     app.permits
-        .state_sorts
+        .state_reads
         .run(move || Snapshot::new(&view, filter, turn))
         .await
         .map_err(|_| ApiError::internal("cannot create the snapshot"))
