@@ -31,7 +31,7 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} knows no leader, so nothing can be published there. Start servers until a majority runs, and check that they reach each other's peer port."
+          summary: "{{ $labels.instance }} knows no leader, so nothing can be published there. Start servers until a majority runs, and check that they reach each other's peer port. If the majority is lost for good, see `tidings server recover --help`."
 
       - alert: TidingsServerSilent
         expr: tidings_server_last_contact_seconds > 10 and on (job, instance) tidings_leader == 1

@@ -1,12 +1,13 @@
 //! How the real agent reacts to signals.
 
 use std::io::Write;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use serde_json::json;
-use tidings_interop::{Agent, AgentOptions, connect};
+use tidings_interop::{Agent, AgentOptions, connect, request, require_root, tidings};
 
 const RELOADED: &str = "the configuration was reloaded";
 const NOT_RELOADED: &str = "the configuration was not reloaded";
@@ -106,5 +107,83 @@ fn second_interrupt_ends_the_agent_immediately() -> Result<()> {
         "it took {:?}",
         started.elapsed()
     );
+    Ok(())
+}
+
+/// Kills a process when the test ends.
+struct KillOnDrop(std::process::Child);
+
+impl Drop for KillOnDrop {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+fn await_value<T>(what: &str, mut find: impl FnMut() -> Option<T>) -> Result<T> {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    loop {
+        if let Some(found) = find() {
+            return Ok(found);
+        }
+        ensure!(Instant::now() < deadline, "waited too long for {what}");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
+/// The children of a process, zombies included.
+fn children(parent: u32) -> Vec<u32> {
+    let is_child = |pid: &u32| {
+        let status = std::fs::read_to_string(format!("/proc/{pid}/status"));
+        status.is_ok_and(|status| status.contains(&format!("\nPPid:\t{parent}\n")))
+    };
+    let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
+    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    pids.filter(is_child).collect()
+}
+
+#[test]
+fn agent_as_process_1_reaps_orphans_and_keeps_exit_codes_of_handlers() -> Result<()> {
+    require_root()?;
+    let folder = tempfile::tempdir()?;
+    let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap_or_default();
+    let log = std::fs::File::create(folder.path().join("log"))?;
+    // The orphan keeps the handler's output open, and outlives it by more than one round of reaping.
+    let handler = "user=(sleep 1.5; echo ended >> orphans) & exit 7";
+    let mut command = Command::new("unshare");
+    command
+        .args(["--pid", "--fork", "--kill-child"])
+        .arg(tidings()?)
+        .args(["agent", "--data-dir", "data", "--http", "127.0.0.1:0"])
+        .args(["--gossip", "127.0.0.1:0", "--serf-rpc", "off"])
+        .args(["--event-handler", handler])
+        .current_dir(folder.path())
+        .stdout(log.try_clone()?)
+        .stderr(log);
+    let mut unshare = KillOnDrop(command.spawn()?);
+    let listening: serde_json::Value = await_value("the agent", || {
+        serde_json::from_str(&read("data/listening.json")).ok()
+    })?;
+    assert_eq!(listening["pid"], 1);
+    let agent = *children(unshare.0.id()).first().context("no agent")?;
+    let address = listening["http"].as_str().context("no address")?.parse()?;
+    for name in ["a", "b"] {
+        let fired = request(address, "PUT", &format!("/v1/event/fire/{name}"), &[], b"")?;
+        assert_eq!(fired.status, 200, "{}", fired.text());
+    }
+    await_value("the orphans", || {
+        (read("orphans").lines().count() == 2).then_some(())
+    })?;
+    await_value("no zombies", || children(agent).is_empty().then_some(()))?;
+    let failure = await_value("the handler's failure", || {
+        let log = read("log");
+        let line = log.lines().find(|line| line.contains("Error invoking"))?;
+        Some(line.to_owned())
+    })?;
+    assert!(failure.contains("status 7"), "{failure}");
+
+    let agent = rustix::process::Pid::from_raw(i32::try_from(agent)?).context("no process")?;
+    rustix::process::kill_process(agent, Signal::TERM)?;
+    assert!(tidings_interop::process::wait(&mut unshare.0)?.success());
     Ok(())
 }

@@ -97,8 +97,14 @@ fn targets(level: LogLevel) -> Targets {
         LogLevel::Debug | LogLevel::Trace => others,
         _ => LevelFilter::OFF,
     };
+    // openraft warns of every message to a server that is down. `tidings_raft` logs that once, with the server's name.
+    let engine = match level {
+        LogLevel::Debug | LogLevel::Trace => others,
+        _ => LevelFilter::ERROR,
+    };
     Targets::new()
         .with_default(others)
+        .with_target("openraft", engine)
         .with_target("rskafka", kafka)
         .with_target("tidings", ours)
 }
@@ -143,7 +149,8 @@ mod tests {
         assert!(info.would_enable("tidings_raft::replica", &Level::INFO));
         assert!(!info.would_enable("tidings_raft::replica", &Level::DEBUG));
         assert!(info.would_enable("hyper", &Level::WARN));
-        assert!(!info.would_enable("openraft", &Level::INFO));
+        assert!(!info.would_enable("openraft", &Level::WARN));
+        assert!(info.would_enable("openraft", &Level::ERROR));
         assert!(targets(LogLevel::Trace).would_enable("tidings", &Level::TRACE));
         assert!(!targets(LogLevel::Error).would_enable("tidings_api", &Level::WARN));
     }

@@ -1,8 +1,8 @@
 //! `tidings`: one ordered, durable, replayable timeline of everything that happens in a cluster.
 //!
 //! Each verb has its own file. `agent` and `config check` start or check an agent. Most other verbs are clients of an
-//! agent's HTTP API; the verbs in `serf` use its Serf RPC, and `emit` its Unix socket. `rebuild`, `tls`, `verify` and
-//! `snapshot inspect` can work on files alone. If started as `serf` or `gluster-eventsapi`, the program behaves like
+//! agent's HTTP API; the verbs in `serf` use its Serf RPC, and `emit` its Unix socket. `rebuild`, `tls`, `verify`,
+//! `server recover` and `snapshot inspect` can work on files alone. If started as `serf` or `gluster-eventsapi`, the program behaves like
 //! the original command of that name.
 
 mod agent;
@@ -13,6 +13,7 @@ mod catalog;
 mod cli;
 mod completions;
 mod config_check;
+mod confirmation;
 mod connection;
 mod deliveries;
 mod description_file;
@@ -26,6 +27,8 @@ mod issuer;
 mod listen;
 mod logs;
 mod man;
+#[cfg(target_os = "linux")]
+mod orphan_reaper;
 mod output;
 mod policy;
 mod printable;
@@ -62,6 +65,14 @@ use crate::cli::{Cli, ConfigVerb, Verb};
 use anyhow::Context as _;
 
 fn main() -> ExitCode {
+    #[cfg(target_os = "linux")]
+    if std::process::id() == 1 {
+        return orphan_reaper::run(run_arguments).unwrap_or_else(|error| failure::report(&error));
+    }
+    run_arguments()
+}
+
+fn run_arguments() -> ExitCode {
     let args: Vec<OsString> = std::env::args_os().collect();
     if args.first().is_some_and(|program| serf::is_serf(program)) {
         return serf::run_as_serf(args[1..].to_vec());
@@ -90,7 +101,7 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         Verb::Top(args) => block_on(top::run(args, connection.client()?)),
         Verb::State(verb) => block_on(state::run(verb, connection.client()?)),
         Verb::Status(args) => block_on(status::run(args, connection.client()?)),
-        Verb::Server(verb) => block_on(server::run(verb, connection.client()?)),
+        Verb::Server(verb) => block_on(server::run(verb, || connection.client())),
         Verb::Webhook(verb) => block_on(webhook::run(verb, connection.client()?)),
         Verb::Deliveries(args) => block_on(deliveries::run(args, connection.client()?)),
         Verb::Listen(args) => block_on(listen::run(args)),

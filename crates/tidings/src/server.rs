@@ -1,5 +1,7 @@
 //! `tidings server`: lists and manages the servers that store the timeline.
 
+mod recover;
+
 use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
@@ -33,8 +35,21 @@ Examples:
 Examples:
   tidings server remove s3
 
-A removed server can only return with an empty data directory.")]
+A removed server can only return with an empty data directory. A majority of the servers must
+run; if it is lost for good, use `tidings server recover`.")]
     Remove(NamedArgs),
+    /// Continue with one surviving server after the majority is lost for good
+    #[command(after_help = "\
+Examples:
+  systemctl stop tidings
+  tidings server recover --data-dir /var/lib/tidings --dry-run
+  tidings server recover --data-dir /var/lib/tidings
+  systemctl start tidings
+
+The server becomes a cluster of one, with everything that it has stored. Events that only the
+other servers had are lost, so the timeline gets a new id. Further servers join with empty data
+directories. If a majority can be started again, do that instead: it loses nothing.")]
+    Recover(recover::RecoverArgs),
     /// Make another server the leader
     #[command(
         name = "transfer-leader",
@@ -73,16 +88,24 @@ pub struct TransferArgs {
     pub output: OutputArgs,
 }
 
-pub async fn run(verb: ServerVerb, client: Client) -> anyhow::Result<ExitCode> {
+/// `client` is only called by verbs that need a running agent.
+pub async fn run(
+    verb: ServerVerb,
+    client: impl FnOnce() -> anyhow::Result<Client>,
+) -> anyhow::Result<ExitCode> {
     match verb {
+        ServerVerb::Recover(args) => recover::run(&args).await?,
         ServerVerb::List(ListArgs { output }) => {
-            let servers = client.servers().await.context("cannot list the servers")?;
+            let servers = client()?
+                .servers()
+                .await
+                .context("cannot list the servers")?;
             output::print_response(&servers, output, |servers, terminal| {
                 render(&servers.servers, terminal)
             })?;
         }
         ServerVerb::Get(NamedArgs { name, output }) => {
-            let servers = client.servers().await;
+            let servers = client()?.servers().await;
             let servers = servers.with_context(|| format!("cannot show server {name}"))?;
             let mut all = servers.servers.into_iter();
             let Some(server) = all.find(|server| server.name == name || server.id == name) else {
@@ -93,21 +116,21 @@ pub async fn run(verb: ServerVerb, client: Client) -> anyhow::Result<ExitCode> {
             })?;
         }
         ServerVerb::Remove(NamedArgs { name, output }) => {
-            let removed = client.remove_server(&name).await;
+            let removed = client()?.remove_server(&name).await;
             let removed = removed.with_context(|| format!("cannot remove server {name}"))?;
             output::print_response(&removed, output, |_, _| {
                 format!("removed server {}\n", printable(&name))
             })?;
         }
         ServerVerb::Promote(NamedArgs { name, output }) => {
-            let promoted = client.promote_server(&name).await;
+            let promoted = client()?.promote_server(&name).await;
             let promoted = promoted.with_context(|| format!("cannot promote server {name}"))?;
             output::print_response(&promoted, output, |_, _| {
                 format!("server {} now has a vote\n", printable(&name))
             })?;
         }
         ServerVerb::TransferLeader(TransferArgs { to, output }) => {
-            let transferred = client.transfer_leader(to.as_deref()).await;
+            let transferred = client()?.transfer_leader(to.as_deref()).await;
             let transferred = transferred.context("cannot transfer the leadership")?;
             output::print_response(&transferred, output, |transferred, _| {
                 match &transferred.leader {

@@ -5,7 +5,6 @@ mod encryption;
 mod file;
 
 use std::fmt::Write as _;
-use std::io::{self, IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -16,12 +15,14 @@ use tidings_raft::{SnapshotInfo, create_cluster_from_snapshot};
 
 use self::encryption::SnapshotSecret;
 use self::file::{SecretRemoval, SnapshotFile, SnapshotWriter, VerifiedSnapshot, progress_bar};
+use crate::confirmation::confirm;
 use crate::connection::Connection;
-use crate::failure::UsageError;
 use crate::interrupt::Interrupt;
 use crate::output::{self, Format, OutputArgs, format_number, pluralize};
 use crate::printable::printable;
 use crate::status::format_bytes;
+
+const WITHOUT_TERMINAL: &str = "a restore changes entries and needs confirmation, but there is no terminal; check the file with `tidings snapshot inspect`, then repeat the command with --yes";
 
 /// Printed after a file with secrets was saved without a key.
 const SECRETS_HINT: &str = "It contains the secrets of webhooks or applications. Before you copy it elsewhere, encrypt it with --key-file, or leave them out with --without-secrets\n";
@@ -219,13 +220,13 @@ async fn restore(args: RestoreArgs, client: Client) -> anyhow::Result<()> {
     let file = SnapshotFile::open(path, secret.clone()).await?;
     let info = file.inspect().await?.info;
     if !args.yes {
-        confirm(&format!(
+        let question = format!(
             "{}: {}\nReset the state of the timeline at {} to this snapshot?",
             path.display(),
             summary(&info),
             client.address()
-        ))
-        .await?;
+        );
+        confirm(&question, WITHOUT_TERMINAL).await?;
     }
     let restored = client
         .restore_snapshot(args.any_timeline, || {
@@ -258,36 +259,6 @@ async fn create_cluster(args: RestoreArgs, data_dir: &Path) -> anyhow::Result<()
     output::print_response(&info, args.output, |info, _| {
         create_summary(info, data_dir, &node)
     })
-}
-
-/// Asks the user on the terminal. Scripts must pass `--yes` instead.
-async fn confirm(question: &str) -> anyhow::Result<()> {
-    if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
-        return Err(UsageError::new(
-            "a restore changes entries and needs confirmation, but there is no terminal; check the file with `tidings snapshot inspect`, then repeat the command with --yes",
-        )
-        .into());
-    }
-    eprint!("{} [y/N] ", printable_lines(question));
-    io::stderr()
-        .flush()
-        .context("cannot ask for confirmation")?;
-    // Reading blocks, and must not delay the reaction to Ctrl-C.
-    let reading = tokio::task::spawn_blocking(|| {
-        let mut answer = String::new();
-        io::stdin().read_line(&mut answer).map(|_| answer)
-    });
-    let answer = reading.await.context("cannot read the answer")?;
-    let answer = answer.context("cannot read the answer")?;
-    match answer.trim() {
-        "y" | "Y" | "yes" => Ok(()),
-        _ => Err(anyhow::anyhow!("canceled; nothing was changed")),
-    }
-}
-
-fn printable_lines(text: &str) -> String {
-    let lines: Vec<_> = text.lines().map(printable).collect();
-    lines.join("\n")
 }
 
 /// The creation time, without fractions of a second.

@@ -3,6 +3,8 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod real_agent;
+#[path = "servers/recovery.rs"]
+mod recovery;
 
 use std::fs::OpenOptions;
 use std::io::{self, Read as _, Write as _};

@@ -5,6 +5,10 @@ use tidings_store::StoreError;
 
 use crate::codec::CodecError;
 
+/// The remedy when a majority of the servers does not respond.
+pub const RECOVERY_HINT: &str =
+    "if a majority of the servers is lost for good, see `tidings server recover --help`";
+
 /// Why a data directory cannot be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {

@@ -25,6 +25,8 @@ pub(crate) const FORMATION_VOTE_FILE: &str = "word";
 pub(crate) const MEMBER_FILE: &str = "member";
 /// ID of a server that was removed from its cluster.
 pub(crate) const REMOVED_FILE: &str = "removed";
+/// ID of the timeline from which this server was recovered.
+pub(crate) const REPLACED_TIMELINE_FILE: &str = "timeline.replaces";
 
 /// Returns the ID of the server that owns `data_dir`; `None` for a directory without an owner.
 ///
@@ -117,6 +119,21 @@ pub(crate) fn stored_timeline(data_dir: &Path) -> Result<Option<TimelineId>, Ope
 /// Durably records which timeline a data directory contains.
 pub(crate) fn record_timeline(data_dir: &Path, timeline: TimelineId) -> Result<(), OpenError> {
     let path = data_dir.join(TIMELINE_FILE);
+    write_durably(data_dir, &path, timeline.0)
+        .map_err(|source| OpenError::IdentityFile { path, source })
+}
+
+/// Returns the timeline from which this server was recovered.
+pub(crate) fn replaced_timeline(data_dir: &Path) -> Result<Option<TimelineId>, OpenError> {
+    Ok(read_number(data_dir.join(REPLACED_TIMELINE_FILE))?.map(TimelineId))
+}
+
+/// Durably records the timeline from which this server is recovered.
+pub(crate) fn record_replaced_timeline(
+    data_dir: &Path,
+    timeline: TimelineId,
+) -> Result<(), OpenError> {
+    let path = data_dir.join(REPLACED_TIMELINE_FILE);
     write_durably(data_dir, &path, timeline.0)
         .map_err(|source| OpenError::IdentityFile { path, source })
 }

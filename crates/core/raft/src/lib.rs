@@ -41,6 +41,7 @@ mod queue;
 mod read_only;
 mod rebuild;
 mod record;
+mod recovery;
 mod replica;
 mod retention;
 mod running;
@@ -64,7 +65,7 @@ pub use config::{
     Clock, DiskLimits, LogCompression, PeersConfig, PeersLimits, QueueLimits, ReplicaConfig,
     VerifyHistory,
 };
-pub use error::{OpenError, ProposeError};
+pub use error::{OpenError, ProposeError, RECOVERY_HINT};
 pub use history_chain::{ChainLink, HistoryChain, LinesHasher};
 pub use identity::stored_node_id;
 pub use leader_wait::LeaderWait;
@@ -74,6 +75,7 @@ pub use peers::{
 };
 pub use read_only::{DirectoryLock, ReadOnlyTimeline};
 pub use rebuild::{SetAside, set_aside};
+pub use recovery::{FormerServer, Recovered, Recovery, RecoveryError};
 pub use replica::{Replica, Submitted};
 pub use space::FreeSpaceProbe;
 pub use status::{Member, MemberRole, PeersStatus, ReplicaStatus, Role, WaitsFor};

@@ -156,6 +156,14 @@ impl Log {
         self.shared.cache.lock().last
     }
 
+    /// The newest term that this server knows.
+    pub fn term(&self) -> u64 {
+        let cache = self.shared.cache.lock();
+        let voted = cache.ballot.as_ref().map(|ballot| ballot.leader_id.term);
+        let written = cache.last.map(|last| last.leader_id.term);
+        voted.max(written).unwrap_or(0)
+    }
+
     /// The last entry that was purged.
     pub fn purged(&self) -> Option<EntryId> {
         self.shared.cache.lock().purged
@@ -260,7 +268,7 @@ impl Log {
 
     /// Reads the entries in `start..end` that the log contains. Returns at least one entry if there are
     /// any, and about [`READ_BYTES_MAX`] if they are read from disk.
-    async fn read(&self, mut start: u64, mut end: u64) -> io::Result<Vec<LogEntry>> {
+    pub async fn read(&self, mut start: u64, mut end: u64) -> io::Result<Vec<LogEntry>> {
         {
             let cache = self.shared.cache.lock();
             let Some(first) = cache.first else {

@@ -24,7 +24,7 @@ use tidings_store::{
 };
 use tidings_timeline::{
     Applied, ApplyError, Batch, Broker, BrokerConfig, CapturedState, Outcome, RestoreError,
-    Settings, StateMachine, StateView,
+    Settings, StateMachine, StateView, TimelineId,
 };
 use tokio::{
     runtime::Handle,
@@ -502,6 +502,23 @@ impl Machine {
         let head = self.head();
         let history = self.shared.history.lock().pin(head.frame);
         (head, self.timeline.capture(), history)
+    }
+
+    /// Applies an entry while no engine runs.
+    pub fn apply_offline(&mut self, entry: LogEntry) -> io::Result<()> {
+        self.apply_entry(entry).map(drop).map_err(io::Error::other)
+    }
+
+    /// Saves the state as the snapshot of a new timeline with other members. Blocks. No engine may run.
+    pub fn save_fork(&mut self, timeline: TimelineId, members: StoredMembers) -> io::Result<()> {
+        self.timeline.fork(timeline);
+        self.applied = *members.log_id();
+        self.members = members;
+        let state = self.timeline.capture();
+        let saved = self
+            .shared
+            .write_snapshot(&self.head(), |output| state.write_to(output));
+        saved.map(drop).map_err(io::Error::other)
     }
 
     fn head(&self) -> SnapshotHead {

@@ -6,6 +6,7 @@ use openraft::{Instant as _, ReadPolicy, async_runtime::WatchReceiver};
 use tokio::time::{self, Instant};
 
 use crate::{
+    error::RECOVERY_HINT,
     leader_wait::LeaderWait,
     peers::{
         CallError, ChangeRequest, ChangeResponse, MemberListRequest, MemberListResponse,
@@ -32,7 +33,9 @@ pub enum ChangeError {
     #[error("this server runs without peers: configure peers to form a cluster")]
     Standalone,
     /// There is no leader. Nothing was changed.
-    #[error("the cluster has no leader ({reason}): nothing was changed, retry later")]
+    #[error(
+        "the cluster has no leader ({reason}): nothing was changed, retry later; {RECOVERY_HINT}"
+    )]
     NoLeader {
         /// Why the last attempt failed.
         reason: String,

@@ -22,7 +22,7 @@ use crate::{
     error::OpenError,
     identity::{
         self, CANDIDATE_FILE, FORMATION_VOTE_FILE, MEMBER_FILE, NODE_FILE, REMOVED_FILE,
-        TIMELINE_FILE,
+        REPLACED_TIMELINE_FILE, TIMELINE_FILE,
     },
 };
 
@@ -40,7 +40,7 @@ pub(crate) const INCOMING_FOLDER: &str = "incoming";
 
 /// All files of a server's timeline, in the order in which they are moved away. The ID is last: if moving
 /// is interrupted, the next start detects that the log is missing and fails.
-pub(crate) const SERVER_FILES: [&str; 11] = [
+pub(crate) const SERVER_FILES: [&str; 12] = [
     "history",
     "raft",
     "snapshots",
@@ -48,6 +48,7 @@ pub(crate) const SERVER_FILES: [&str; 11] = [
     DAMAGED_FILE,
     REMOVED_FILE,
     TIMELINE_FILE,
+    REPLACED_TIMELINE_FILE,
     FORMATION_VOTE_FILE,
     MEMBER_FILE,
     CANDIDATE_FILE,

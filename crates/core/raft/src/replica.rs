@@ -168,7 +168,12 @@ impl Replica {
             (metrics.current_leader.is_some(), last, applied)
         };
         if !has_leader {
-            return Some(WaitsFor::Leader);
+            let lacks_majority =
+                local.is_some_and(|local| local.lacks_majority.load(Ordering::Relaxed));
+            return Some(match lacks_majority {
+                true => WaitsFor::Majority,
+                false => WaitsFor::Leader,
+            });
         }
         if self.state().timeline.is_none() {
             return Some(WaitsFor::Timeline);

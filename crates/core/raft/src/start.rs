@@ -256,7 +256,8 @@ fn links(
     machine: &Arc<MachineShared>,
 ) -> Result<Arc<Links>, OpenError> {
     let stored_timeline = identity::stored_timeline(&config.data_dir)?;
-    let local = LocalServer::new(config, peers, stored_timeline, machine.clone());
+    let mut local = LocalServer::new(config, peers, stored_timeline, machine.clone());
+    local.replaced_timeline = identity::replaced_timeline(&config.data_dir)?;
     Ok(Arc::new(Links::new(Arc::new(local))))
 }
 
@@ -400,7 +401,7 @@ pub(crate) struct OpenFiles {
     pub first_start: bool,
     history: History,
     snapshots: SnapshotStore,
-    snapshot: Option<SavedSnapshot>,
+    pub snapshot: Option<SavedSnapshot>,
     timeline: StateMachine,
 }
 

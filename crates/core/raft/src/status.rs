@@ -145,6 +145,8 @@ pub enum WaitsFor {
         /// What prevents it, and what to do.
         reason: String,
     },
+    /// A majority of the servers, which does not respond.
+    Majority,
     /// The election of a leader.
     Leader,
     /// The creation of the timeline by the leader.
@@ -176,6 +178,11 @@ impl fmt::Display for WaitsFor {
                 write!(f, "the cluster does not admit this server: {reason}")
             }
             WaitsFor::Agreement { reason } => write!(f, "no cluster is formed: {reason}"),
+            WaitsFor::Majority => write!(
+                f,
+                "waiting for a majority of the servers to elect a leader; {}",
+                crate::error::RECOVERY_HINT
+            ),
             WaitsFor::Leader => f.write_str("waiting for the servers to elect a leader"),
             WaitsFor::Timeline => f.write_str("waiting for the leader to create the timeline"),
             WaitsFor::Log { applied, last } => {

@@ -1,8 +1,10 @@
 //! Whether servers accept what the spool sends.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use tidings_rare_warning::RepeatedFailures;
 use tokio::sync::watch;
 
 /// Result of the latest attempt to reach a server.
@@ -16,15 +18,12 @@ pub enum Reachability {
     Unreachable(String),
 }
 
-/// Number of reasons that are remembered, so that alternating ones are logged only once.
-const LOGGED_REASONS_MAX: usize = 16;
-
 /// The current [`Reachability`]. Clones share their state.
 #[derive(Clone, Debug)]
 pub struct ServerReachability {
     state: Arc<watch::Sender<Reachability>>,
     /// The reasons that were logged since a server was last reachable.
-    logged_reasons: Arc<Mutex<Vec<String>>>,
+    logged_reasons: Arc<Mutex<RepeatedFailures>>,
 }
 
 impl Default for ServerReachability {
@@ -55,7 +54,7 @@ impl ServerReachability {
             changes
         });
         if changed {
-            self.logged_reasons.lock().clear();
+            *self.logged_reasons.lock() = RepeatedFailures::new();
             tracing::info!("connected to a server");
         }
     }
@@ -74,14 +73,14 @@ impl ServerReachability {
         }
     }
 
-    /// Notes that no server can be reached. Logs each new reason.
+    /// Notes that no server can be reached. Logs each new reason, and then rarely.
     pub fn set_unreachable(&self, reason: String) {
         self.state
             .send_replace(Reachability::Unreachable(reason.clone()));
-        let mut logged = self.logged_reasons.lock();
-        if logged.len() < LOGGED_REASONS_MAX && !logged.contains(&reason) {
+        // The same failure comes with other durations, and with the servers in another order.
+        let words: BTreeSet<&str> = reason.split(|c: char| !c.is_alphabetic()).collect();
+        if self.logged_reasons.lock().record(&words).is_some() {
             tracing::warn!(reason, "cannot reach a server; events stay in the spool");
-            logged.push(reason);
         }
     }
 }

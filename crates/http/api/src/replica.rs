@@ -137,12 +137,15 @@ impl Timeline for Replica {
             (None, _) if status.waits_for.is_some() => {
                 status.waits_for.as_ref().map(ToString::to_string)
             }
-            (None, role) if !self.has_leader() => Some(String::from(match role {
-                Role::Leader => {
-                    "this server is the leader, but the majority of the servers does not respond"
-                }
-                _ => "there is no leader, or it does not respond",
-            })),
+            (None, role) if !self.has_leader() => {
+                let cause = match role {
+                    Role::Leader => {
+                        "this server is the leader, but the majority of the servers does not respond"
+                    }
+                    _ => "there is no leader, or it does not respond",
+                };
+                Some(format!("{cause}; {}", tidings_raft::RECOVERY_HINT))
+            }
             (None, _) if status.disk_free < status.disk_reserve => Some(format!(
                 "the disk is full: {} bytes are free, {} are reserved",
                 status.disk_free, status.disk_reserve

@@ -13,9 +13,9 @@ use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 use tidings_error_chain::error_chain;
 use tidings_nomad_client::{Client, Error, Query, percent_encode};
+use tidings_rare_warning::warn_rarely;
 use tidings_timeline::StateView;
 use tokio::task::JoinSet;
-use tracing::warn;
 
 use crate::change::known_objects;
 use crate::object_kind::{AUTOPILOT_CONFIG, SCALING_EVENT, SCHEDULER_CONFIG, SERVICES};
@@ -145,8 +145,13 @@ impl Lister {
                 Err(error) if error.is_unsupported() => {}
                 Err(Error::Status { status: 403, .. }) => lists.unlisted_topics.push(kind.topic),
                 Err(error @ Error::Status { .. }) => {
-                    let topic = kind.topic;
-                    warn!(topic, error = error_chain(&error), "cannot list objects");
+                    let (topic, reason) = (kind.topic, error_chain(&error));
+                    warn_rarely!(
+                        (topic, &reason),
+                        topic,
+                        error = reason,
+                        "cannot list objects"
+                    );
                     lists.error.get_or_insert(error);
                 }
                 Err(error) => return Err(error),

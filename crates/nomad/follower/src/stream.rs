@@ -5,6 +5,7 @@ use tidings_error_chain::error_chain;
 use tidings_nomad_client::{
     Client, Error, EventQuery, EventStream, Frame, Message, Query, RetryDelay,
 };
+use tidings_rare_warning::warn_rarely;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
@@ -68,10 +69,10 @@ pub(crate) async fn read(
         });
         match ended {
             Ok(()) => info!("Nomad ended the event stream"),
-            Err(error) => warn!(
-                error = error_chain(&error),
-                "cannot read Nomad's event stream; retrying"
-            ),
+            Err(error) => {
+                let error = error_chain(&error);
+                warn_rarely!(error, error, "cannot read Nomad's event stream; retrying");
+            }
         }
         client.use_next_address();
         delay.wait().await;

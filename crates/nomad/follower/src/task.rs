@@ -8,6 +8,7 @@ use tidings_error_chain::error_chain;
 use tidings_event::{Limits, Timestamp};
 use tidings_nomad_client::{Client, Config as NomadConfig, Error, EventQuery};
 use tidings_raft::{ProposeError, Replica};
+use tidings_rare_warning::warn_rarely;
 use tidings_timeline::{Outcome, Stamper};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, JoinSet};
@@ -262,7 +263,7 @@ impl Driver {
                 return false;
             }
             Some(Err(error)) => {
-                warn!(%error, "cannot store events of Nomad on the timeline yet; retrying");
+                warn_rarely!(error.code(), %error, "cannot store events of Nomad on the timeline yet; retrying");
                 follower.complete_proposal(None);
                 sleep(CHECK_INTERVAL).await;
             }
@@ -373,8 +374,9 @@ impl Driver {
     }
 
     fn handle_error(&self, follower: &mut Follower, error: &Error, schedule: &mut Schedule) {
-        warn!(error = error_chain(error), "cannot list Nomad's objects");
-        self.status.update(|it| it.problem = error_chain(error));
+        let error = error_chain(error);
+        warn_rarely!(error, error, "cannot list Nomad's objects");
+        self.status.update(|it| it.problem = error);
         follower.request_comparison();
         schedule.retry();
     }

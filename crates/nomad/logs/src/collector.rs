@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use serde::Deserialize;
 use tidings_error_chain::error_chain;
 use tidings_nomad_client::{Allocation, Client, ClientStatus, Config as NomadConfig, Query};
+use tidings_rare_warning::warn_rarely;
 use tidings_vector_config::{
     CollectionRules, Files, Generator, NodeInfo, OptionalField, Task, Time, Tracker, logs_dir,
 };
@@ -357,7 +358,8 @@ impl Collector {
     async fn wait_for_node(&mut self) {
         let mut delay = Duration::from_millis(250);
         while let Err(error) = self.find_node().await {
-            warn!(error = error_chain(&error), "cannot reach Nomad; retrying");
+            let error = error_chain(&error);
+            warn_rarely!(error, error, "cannot reach Nomad; retrying");
             self.status.lock().nomad_errors += 1;
             sleep(delay).await;
             delay = (delay * 2).min(CHECK_INTERVAL);
@@ -413,7 +415,7 @@ impl Collector {
                 false
             }
             AllocationUpdate::Failed(error) => {
-                warn!(error, "cannot list the allocations of this node");
+                warn_rarely!(error, error, "cannot list the allocations of this node");
                 self.status.lock().nomad_errors += 1;
                 false
             }

@@ -5,9 +5,10 @@ use tidings_error_chain::error_chain;
 use tidings_nomad_client::{
     Allocation, Client, Error, EventQuery, EventStream, Message, Query, RetryDelay,
 };
+use tidings_rare_warning::warn_rarely;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
-use tracing::{info, warn};
+use tracing::info;
 
 /// Shortest delay between two lists while there is no event stream, and lists are the only source.
 const LIST_DELAY: Duration = Duration::from_millis(500);
@@ -62,8 +63,10 @@ pub(crate) async fn watch_events(
             return;
         }
         if let Err(error) = ended {
-            warn!(
-                error = error_chain(&error),
+            let error = error_chain(&error);
+            warn_rarely!(
+                error,
+                error,
                 "cannot read Nomad's event stream; listing the allocations instead"
             );
         }

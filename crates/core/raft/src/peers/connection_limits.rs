@@ -21,6 +21,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use tidings_rare_warning::warn_rarely;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, oneshot},
     task::JoinSet,
@@ -182,7 +183,7 @@ pub(crate) async fn accept_connections(service: Arc<PeerService>) {
         let (stream, address) = match accepted {
             Ok(accepted) => accepted,
             Err(error) => {
-                tracing::warn!(%error, "cannot accept a connection from another server");
+                warn_rarely!(error.kind(), %error, "cannot accept a connection from another server");
                 time::sleep(ACCEPT_RETRY_DELAY).await;
                 continue;
             }
@@ -191,7 +192,10 @@ pub(crate) async fn accept_connections(service: Arc<PeerService>) {
         let service = service.clone();
         connections.spawn(async move {
             if let Err(error) = service.serve(stream, slot).await {
-                tracing::warn!(%address, error = %error_chain(&error), "closed a connection from another server");
+                // The port differs with each connection.
+                let host = address.rsplit_once(':').map(|(host, _)| host);
+                let error = error_chain(&error);
+                warn_rarely!((host, &error), %address, %error, "closed a connection from another server");
             }
         });
     }

@@ -41,9 +41,10 @@ use super::{
         Greeting, Hello, JoinRequest, JoinResponse, Rejection, RejectionReason, Stage, encode,
         kind,
     },
+    outage_log::OutageLog,
 };
 use crate::{
-    error::{OpenError, error_chain},
+    error::{OpenError, RECOVERY_HINT, error_chain},
     identity,
     machine::Machine,
     type_config::{Peer, TypeConfig},
@@ -70,6 +71,7 @@ pub(crate) struct Formation {
     was_member: AtomicBool,
     /// Members whose clocks were too far off at the last greeting.
     drifted: Mutex<BTreeSet<u64>>,
+    outages: OutageLog,
 }
 
 /// A server that answered a greeting, and the connection to it.
@@ -136,6 +138,7 @@ impl Formation {
             data_dir,
             logged_rejections: Mutex::default(),
             drifted: Mutex::default(),
+            outages: OutageLog::default(),
         })
     }
 
@@ -263,6 +266,17 @@ impl Formation {
             peer.name == server.name && !replaced.is_some_and(is_replaced)
         };
         if let Some((id, other)) = peers.iter().find(same_name) {
+            // A new leader has not heard from the others yet.
+            if !leadership.is_reachable(*id).await && !leadership.reaches_majority() {
+                return reject(
+                    RejectionReason::NameTaken,
+                    format!(
+                        "the cluster already has a server named {}, and cannot replace it while a majority \
+                         of its servers does not respond: start those servers; {RECOVERY_HINT}",
+                        other.name
+                    ),
+                );
+            }
             return reject(
                 RejectionReason::NameTaken,
                 format!(
@@ -359,27 +373,36 @@ impl Formation {
         addresses.remove("");
         addresses.remove(&self.local.server.address);
         let greetings = addresses.iter().map(|address| async move {
-            match Connection::open(&self.local, address).await {
-                Ok((connection, greeting)) => Some(GreetedServer {
-                    greeting,
-                    connection,
-                }),
+            let opened = Connection::open(&self.local, address).await;
+            match &opened {
+                Ok(_) => {}
                 Err(CallError::Rejected(rejection)) => {
-                    self.log_rejection_once(address, &rejection);
-                    None
+                    self.log_rejection_once(address, rejection);
+                    if rejection.reason == RejectionReason::Recovered {
+                        self.local.is_superseded.store(true, Ordering::Relaxed);
+                    }
+                }
+                Err(error) => tracing::debug!(address, %error, "no server answered"),
+            }
+            (address.as_str(), opened)
+        });
+        let (mut greeted, mut failures) = (BTreeMap::new(), BTreeMap::new());
+        for (address, opened) in join_all(greetings).await {
+            match opened {
+                Ok((connection, greeting)) => {
+                    let server = GreetedServer {
+                        greeting,
+                        connection,
+                    };
+                    greeted.insert(server.hello().server.id, server);
                 }
                 Err(error) => {
-                    tracing::debug!(address, %error, "no server answered");
-                    None
+                    failures.insert(address, error);
                 }
             }
-        });
-        let greeted: BTreeMap<u64, GreetedServer> = join_all(greetings)
-            .await
-            .into_iter()
-            .flatten()
-            .map(|greeted| (greeted.hello().server.id, greeted))
-            .collect();
+        }
+        self.outages
+            .update(&self.local, |id| greeted.contains_key(&id), &failures);
         for greeted in greeted.values() {
             self.local.record_greeting(&greeted.greeting);
         }
@@ -408,6 +431,14 @@ impl Formation {
             // Usually this server's own address in a list of all servers.
             RejectionReason::SameServer => {
                 tracing::info!(address, reason = sentence, "not greeted")
+            }
+            // The other server's sentence would advise emptying the only directory that has the new timeline.
+            RejectionReason::OtherTimeline if self.local.replaced_timeline.is_some() => {
+                tracing::warn!(
+                    address,
+                    "the server at this address is not part of the recovered cluster: stop it, and start it \
+                     with an empty data directory"
+                )
             }
             _ => tracing::warn!(address, reason = sentence, "rejected"),
         }

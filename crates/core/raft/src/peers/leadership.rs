@@ -19,7 +19,7 @@ use super::{
     },
 };
 use crate::{
-    error::error_chain,
+    error::{RECOVERY_HINT, error_chain},
     machine::Machine,
     type_config::{Peer, TypeConfig},
 };
@@ -154,6 +154,12 @@ impl Leadership {
         self.view().is_some_and(|view| view.reachable.contains(&id))
     }
 
+    /// Whether a majority of the voters answered recently. `false` if this server is not the leader.
+    pub fn reaches_majority(&self) -> bool {
+        self.view()
+            .is_some_and(|view| self.local.is_majority(|id| view.reachable.contains(&id)))
+    }
+
     /// Whether a server is a voter. `false` if this server is not the leader.
     pub fn is_voter(&self, id: u64) -> bool {
         self.view().is_some_and(|view| view.voters.contains(&id))
@@ -166,6 +172,12 @@ impl Leadership {
     ) -> Result<ChangeResponse, ChangeResponse> {
         let id = view.find(server)?;
         let name = view.name(id);
+        view.check_majority(&view.voters, |voters, reachable| {
+            format!(
+                "of the voters {voters}, only {reachable} can be reached, which is no majority: bring back \
+                 another one first; {RECOVERY_HINT}"
+            )
+        })?;
         let change = if view.voters.contains(&id) {
             let mut rest = view.voters.clone();
             rest.remove(&id);

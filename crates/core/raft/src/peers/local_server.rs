@@ -48,6 +48,12 @@ pub(crate) struct LocalServer {
     pub clock: Clock,
     /// The timeline ID in the data directory. The state only has it once the log is applied.
     pub stored_timeline: Option<TimelineId>,
+    /// The timeline from which this server was recovered.
+    pub replaced_timeline: Option<TimelineId>,
+    /// Whether a server has answered that the cluster was recovered without this one.
+    pub is_superseded: AtomicBool,
+    /// Whether the last greetings reached no majority of the voters.
+    pub lacks_majority: AtomicBool,
     pub machine: Arc<MachineShared>,
     /// Metrics of the consensus engine, set once it runs.
     metrics: OnceLock<WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>>,
@@ -98,6 +104,9 @@ impl LocalServer {
             limits: peers.limits.clone(),
             clock: config.clock.clone(),
             stored_timeline,
+            replaced_timeline: None,
+            is_superseded: AtomicBool::new(false),
+            lacks_majority: AtomicBool::new(false),
             machine,
             metrics: OnceLock::new(),
             known_servers: Mutex::default(),
@@ -170,6 +179,25 @@ impl LocalServer {
             (id, server)
         };
         self.peers().into_iter().map(server).collect()
+    }
+
+    /// Whether these servers and this one are a majority of the voters.
+    pub fn is_majority(&self, includes: impl Fn(u64) -> bool) -> bool {
+        let Some(metrics) = self.metrics.get() else {
+            return false;
+        };
+        let metrics = metrics.borrow_watched();
+        let mut configs = metrics
+            .membership_config
+            .membership()
+            .get_joint_config()
+            .iter();
+        configs.all(|voters| {
+            let included = voters
+                .iter()
+                .filter(|&&id| id == self.server.id || includes(id));
+            included.count() * 2 > voters.len()
+        })
     }
 
     /// Whether this server belongs to a cluster, as far as it knows.
@@ -449,7 +477,28 @@ impl LocalServer {
                 ),
             );
         }
+        // The usual advice below would be to empty the directory of the recovered server.
+        if self.is_superseded.load(Ordering::Relaxed) {
+            let sentence = format!(
+                "{} has stopped: its cluster was recovered without it",
+                self.server.name
+            );
+            return reject(RejectionReason::Stopped, sentence);
+        }
         match (self.timeline(), hello.timeline.map(TimelineId)) {
+            // They are equal if the recovery was interrupted before it took effect.
+            (Some(ours), Some(theirs))
+                if ours != theirs && self.replaced_timeline == Some(theirs) =>
+            {
+                reject(
+                    RejectionReason::Recovered,
+                    format!(
+                        "{server} belongs to the cluster that was recovered from {} without it: to let {} \
+                         join again, start it with an empty data directory",
+                        self.server.name, hello.server.name
+                    ),
+                )
+            }
             (Some(ours), Some(theirs)) if ours != theirs => reject(
                 RejectionReason::OtherTimeline,
                 format!(

@@ -186,6 +186,8 @@ pub(crate) enum RejectionReason {
     ReplacedServerAlive,
     /// The server was removed from the cluster.
     Removed,
+    /// The server has the timeline that a recovery has replaced.
+    Recovered,
 }
 
 /// Appends log entries; without entries, it is a heartbeat. The records follow the message.

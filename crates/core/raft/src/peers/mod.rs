@@ -28,6 +28,7 @@ mod local_server;
 mod memory_budget;
 mod message;
 mod network;
+mod outage_log;
 mod packet;
 mod removal_detector;
 mod secure_transport;

@@ -12,6 +12,7 @@ use openraft::{
     type_config::alias::SnapshotOf,
 };
 use serde::{Serialize, de::DeserializeOwned};
+use tidings_rare_warning::warn_rarely;
 
 use super::{
     connection::CallError,
@@ -140,7 +141,8 @@ fn rpc_error(target: u64, error: CallError) -> RPCError<TypeConfig> {
     if let CallError::Rejected(rejection) = &error
         && rejection.reason != RejectionReason::Stopped
     {
-        tracing::warn!(server = target, reason = rejection.sentence, "rejected");
+        let reason = &rejection.sentence;
+        warn_rarely!((target, reason), server = target, reason, "rejected");
     }
     RPCError::Unreachable(Unreachable::from_string(format!(
         "server {target}: {error}"
@@ -223,7 +225,8 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         };
         sent.map_err(|error| {
             let reason = error_chain(&error);
-            tracing::warn!(
+            warn_rarely!(
+                (target, &reason),
                 server = target,
                 reason,
                 "cannot send a snapshot to a server"

@@ -1,4 +1,8 @@
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    path::PathBuf,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use futures_util::future::join_all;
 use openraft::Raft;
@@ -30,7 +34,8 @@ const ANSWER_WAIT_MAX: Duration = Duration::from_secs(4);
 /// Detects that this server was removed from its cluster. The other servers then stop sending messages to it.
 ///
 /// Asks them for its membership, so it also learns of a removal that happened while it was down or
-/// disconnected. Only a leader confirmed by a majority reports that a server was removed.
+/// disconnected. Only a leader confirmed by a majority reports that a server was removed, or the server
+/// from which the cluster was recovered.
 pub(crate) struct RemovalDetector {
     pub links: Arc<Links>,
     pub raft: Raft<TypeConfig, Machine>,
@@ -44,6 +49,11 @@ impl RemovalDetector {
     pub async fn run(self) {
         loop {
             time::sleep(POLL_INTERVAL).await;
+            // Even with a leader: the servers of the old cluster may have elected one among themselves.
+            if self.links.local().is_superseded.load(Ordering::Relaxed) {
+                self.stop().await;
+                return;
+            }
             let local = self.links.local();
             let is_silent = local
                 .last_contact()

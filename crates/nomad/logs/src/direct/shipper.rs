@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tidings_error_chain::error_chain;
+use tidings_rare_warning::warn_rarely;
 use tidings_vector_config::{NodeInfo, Task};
 use tokio::sync::{oneshot, watch};
 use tokio::time::sleep;
@@ -381,7 +382,7 @@ impl Shipper {
 
     /// Reports a failure, and delays the next request.
     fn handle_failure(&mut self, reason: &str) {
-        warn!(why = reason, "cannot send logs; retrying");
+        warn_rarely!(reason, why = reason, "cannot send logs; retrying");
         let factor = 2_u32.saturating_pow(self.failures);
         self.delay = RETRY_DELAY.saturating_mul(factor).min(RETRY_DELAY_MAX);
         self.failures = self.failures.saturating_add(1);
