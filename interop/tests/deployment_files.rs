@@ -1,4 +1,4 @@
-//! The files in `deploy/` for Prometheus, Grafana, Docker Compose and Kubernetes.
+//! The files in `deploy/` for systemd, Prometheus, Grafana, Docker Compose and Kubernetes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, Permissions};
@@ -14,7 +14,8 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tidings_interop::cluster::{Cluster, ClusterOptions};
 use tidings_interop::{
-    Network, RunningProgram, path_from_env, process, request, require_root, tidings,
+    Network, RunningProgram, installed_program, path_from_env, process, request, require_root,
+    tidings,
 };
 
 const TOKEN: &str = "the-token-of-all-clients";
@@ -63,6 +64,40 @@ fn metric_names(text: &str) -> BTreeSet<&str> {
     text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_')
         .filter(|word| word.starts_with("tidings_"))
         .collect()
+}
+
+// === systemd ===
+
+/// The settings of the unit, all of which systemd 239 has. Check systemd's file NEWS before you add one.
+const SETTINGS_OF_SYSTEMD_239: &str = "\
+    After AmbientCapabilities CapabilityBoundingSet Description DynamicUser ExecReload ExecStart ExecStartPre \
+    LimitCORE LimitNOFILE LockPersonality MemoryDenyWriteExecute NoNewPrivileges NotifyAccess OOMScoreAdjust \
+    PrivateDevices PrivateTmp ProtectControlGroups ProtectHome ProtectKernelModules ProtectKernelTunables \
+    ProtectSystem Restart RestartSec RestrictAddressFamilies RestrictNamespaces RestrictRealtime RuntimeDirectory \
+    StartLimitBurst StartLimitIntervalSec StateDirectory StateDirectoryMode SystemCallArchitectures \
+    SystemCallErrorNumber SystemCallFilter TimeoutStartSec TimeoutStopSec Type UMask User WantedBy Wants";
+
+#[test]
+fn service_unit_needs_only_systemd_239_and_permits_netlink() -> Result<()> {
+    let unit = read("deploy/tidings.service")?;
+    let lines = unit.lines().filter(|line| !line.starts_with("# "));
+    let settings: BTreeMap<_, _> = lines.filter_map(|line| line.split_once('=')).collect();
+    for name in settings.keys() {
+        let mut known = SETTINGS_OF_SYSTEMD_239.split(' ');
+        assert!(known.any(|known| known == *name), "{name}");
+    }
+    // getifaddrs(3) asks the kernel through netlink.
+    assert!(settings["RestrictAddressFamilies"].contains("AF_NETLINK"));
+    for file in [
+        "deploy/tidings.service",
+        "packaging/tidings.toml",
+        "docs/gluster.md",
+        "docs/operations.md",
+        "docs/upgrading.md",
+    ] {
+        assert!(!read(file)?.contains("%d/"), "{file}: %d needs systemd 251");
+    }
+    Ok(())
 }
 
 // === Prometheus and Grafana ===
@@ -195,9 +230,24 @@ struct Described {
     config: String,
 }
 
+/// An authority, and a certificate and key for the chart's service, as PEM.
+fn tls_secret() -> Result<[String; 3]> {
+    let mut authority = rcgen::CertificateParams::default();
+    authority.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    let name = &mut authority.distinguished_name;
+    name.push(rcgen::DnType::CommonName, "authority");
+    let authority = rcgen::CertifiedIssuer::self_signed(authority, rcgen::KeyPair::generate()?)?;
+    let key = rcgen::KeyPair::generate()?;
+    let certificate = rcgen::CertificateParams::new(["test-tidings".to_owned()])?;
+    let certificate = certificate.signed_by(&key, &authority)?;
+    Ok([authority.pem(), certificate.pem(), key.serialize_pem()])
+}
+
 /// Runs described agents, each on a host of its own.
 struct Deployment {
     _agents: Vec<RunningProgram>,
+    /// The environment of each agent.
+    environments: Vec<BTreeMap<String, String>>,
     _folder: TempDir,
     network: Network,
 }
@@ -206,7 +256,14 @@ impl Deployment {
     fn start(agents: &[Described]) -> Result<Self> {
         require_root()?;
         let folder = tempfile::tempdir()?;
-        for (name, secret) in [("token", TOKEN), ("peers-secret", PEERS_SECRET)] {
+        let [authority, certificate, key] = tls_secret()?;
+        for (name, secret) in [
+            ("token", TOKEN),
+            ("peers-secret", PEERS_SECRET),
+            ("ca.crt", &authority),
+            ("tls.crt", &certificate),
+            ("tls.key", &key),
+        ] {
             let file = folder.path().join(name);
             fs::write(&file, secret)?;
             fs::set_permissions(&file, Permissions::from_mode(SECRET_MODE))?;
@@ -225,22 +282,26 @@ impl Deployment {
                 )
             })
         };
-        let mut running = Vec::new();
+        let (mut running, mut environments) = (Vec::new(), Vec::new());
         for (number, agent) in agents.iter().enumerate() {
             let config = folder.path().join(format!("{number}.toml"));
-            fs::write(&config, &agent.config)?;
+            let secrets = folder.path().display().to_string();
+            fs::write(
+                &config,
+                agent.config.replace("/run/secrets/tidings-tls", &secrets),
+            )?;
             let mut command = Command::new(tidings()?);
             command.arg("agent").arg("--config").arg(config);
             command.env(
                 "TIDINGS_NODE_DATA_DIR",
                 folder.path().join(number.to_string()),
             );
-            command.envs(
-                agent
-                    .environment
-                    .iter()
-                    .map(|(name, value)| (name, replace(value))),
-            );
+            let variables = agent.environment.iter();
+            let environment: BTreeMap<String, String> = variables
+                .map(|(name, value)| (name.clone(), replace(value)))
+                .collect();
+            command.envs(&environment);
+            environments.push(environment);
             running.push(
                 network
                     .host(number)
@@ -249,9 +310,42 @@ impl Deployment {
         }
         Ok(Self {
             _agents: running,
+            environments,
             _folder: folder,
             network,
         })
+    }
+
+    /// Runs a probe against the first agent as the kubelet does, until it succeeds. Call it on that agent's host.
+    fn await_probe(&self, probe: &Value) -> Result<()> {
+        let address = format!("{}:7480", self.network.ip(0));
+        let attempt = || -> Result<()> {
+            if let Some(path) = probe["httpGet"]["path"].as_str() {
+                let scheme = probe["httpGet"]["scheme"].as_str().unwrap_or("HTTP");
+                // The kubelet does not verify the certificate.
+                let mut curl = Command::new(installed_program("/usr/bin/curl")?);
+                curl.args(["--fail", "--insecure", "--noproxy", "*"]);
+                output(curl.arg(format!("{scheme}://{address}{path}")))?;
+            } else if probe["tcpSocket"].is_object() {
+                std::net::TcpStream::connect(&address)?;
+            } else {
+                let words: Vec<String> = serde_json::from_value(probe["exec"]["command"].clone())?;
+                self.exec(&words[1..])?;
+            }
+            Ok(())
+        };
+        let deadline = Instant::now() + CLUSTER_TIMEOUT;
+        while let Err(error) = attempt() {
+            ensure!(Instant::now() < deadline, "{probe}: {error:#}");
+            sleep(POLL);
+        }
+        Ok(())
+    }
+
+    /// Runs `tidings` with the environment of the first agent.
+    fn exec(&self, arguments: &[String]) -> Result<String> {
+        let mut command = Command::new(tidings()?);
+        output(command.args(arguments).envs(&self.environments[0]))
     }
 
     /// Waits until all agents are ready, publishes through the last one, and reads the event from each.
@@ -380,6 +474,51 @@ fn chart_starts_a_cluster() -> Result<()> {
     let agents = (0..3).map(|number| described_pod(&objects, number));
     let agents = agents.collect::<Result<Vec<_>>>()?;
     Deployment::start(&agents)?.check(agents.len())
+}
+
+fn container(objects: &BTreeMap<(String, String), Value>) -> &Value {
+    let set = &objects[&("StatefulSet".to_owned(), "test-tidings".to_owned())];
+    &set["spec"]["template"]["spec"]["containers"][0]
+}
+
+#[test]
+fn probes_of_the_chart_succeed_with_tls() -> Result<()> {
+    for config in [
+        "config=[log]",
+        "config=[http]\ntls_client_ca = \"/run/secrets/tidings-tls/ca.crt\"",
+    ] {
+        let objects = render_chart(&["servers=1", "tls.secretName=mine", config])?;
+        let deployment = Deployment::start(&[described_pod(&objects, 0)?])?;
+        let host = deployment.network.host(0);
+        let _entered = host.enter()?;
+        for probe in ["startupProbe", "livenessProbe", "readinessProbe"] {
+            deployment.await_probe(&container(&objects)[probe])?;
+        }
+        let list = ["server", "list"].map(str::to_owned);
+        let servers = deployment.exec(&list)?;
+        assert!(servers.contains("https://"), "{servers}");
+    }
+    Ok(())
+}
+
+#[test]
+fn chart_notices_tls_in_its_config() -> Result<()> {
+    for (config, scheme) in [
+        ("[http]\ntls_cert = \"/a.pem\" # ours", "HTTPS"),
+        ("http.tls_cert = \"/a.pem\"", "HTTPS"),
+        ("[http]\ntls_cert = \"off\"", "HTTP"),
+        ("[http]\n# tls_cert = \"/a.pem\"", "HTTP"),
+        ("[http]\n[peers]\ntls_cert = \"/a.pem\"", "HTTP"),
+    ] {
+        let objects = render_chart(&[&format!("config={config}")])?;
+        for probe in ["startupProbe", "livenessProbe", "readinessProbe"] {
+            let found = &container(&objects)[probe]["httpGet"]["scheme"];
+            assert_eq!(found, scheme, "{config}");
+        }
+    }
+    let error = render_chart(&["config=http.tls_client_ca = \"/a.pem\""]).unwrap_err();
+    assert!(error.to_string().contains("set tls.secretName"), "{error}");
+    Ok(())
 }
 
 /// The image is built with the version of the program.

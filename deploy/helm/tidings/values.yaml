@@ -14,6 +14,17 @@ servers: 3
 # cluster, as Argo CD does: the values would change each time.
 existingSecret: ""
 
+# TLS for the HTTP API. To require certificates of clients too, add this to `config`; tls.crt must then be valid as a
+# client certificate, because the readiness probe uses it:
+#   [http]
+#   tls_client_ca = "/run/secrets/tidings-tls/ca.crt"
+tls:
+  # Secret with the keys tls.crt and tls.key, as cert-manager creates it. The certificate needs the DNS name of the
+  # service, such as `tidings`, and those of the servers, such as `tidings-0.tidings-peers`.
+  secretName: ""
+  # Key of the authority's certificate in that secret. Empty for an authority that the system trusts.
+  caKey: ca.crt
+
 storage:
   size: 20Gi               # retention.bytes, the log, and two snapshots of the state
   className: ""            # the cluster's default

@@ -23,3 +23,32 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- $name := include "tidings.name" . -}}
 {{- range $number := until (int .Values.servers) }}{{ if $number }} {{ end }}{{ $name }}-{{ $number }}.{{ $name }}-peers:7481{{ end }}
 {{- end }}
+
+{{- /* The names of the settings that `config` turns on, such as http.tls_cert, each between spaces. */}}
+{{- define "tidings.settings" -}}
+{{- $section := "" }}
+{{- range $line := splitList "\n" .Values.config }}
+{{- $line = regexReplaceAll "\\s|#.*" $line "" }}
+{{- if regexMatch `^\[[a-z_.]+\]$` $line }}{{ $section = printf "%s." (trimAll "[]" $line) }}
+{{- else if not (regexMatch `=["']off["']$` $line) }} {{ $section }}{{ regexFind "^[a-z_.]+" $line }} {{ end }}
+{{- end }}
+{{- end }}
+
+{{- /* The scheme of the HTTP API. */}}
+{{- define "tidings.scheme" -}}
+{{- if or (.Values.tls).secretName (contains " http.tls_cert " (include "tidings.settings" .)) }}https{{ else }}http{{ end }}
+{{- end }}
+
+{{- /* Not empty if clients need a certificate. */}}
+{{- define "tidings.clientCertificates" -}}
+{{- if contains " http.tls_client_ca " (include "tidings.settings" .) }}true{{ end }}
+{{- end }}
+
+{{- /* How a probe checks that the agent responds. The kubelet has no client certificate. */}}
+{{- define "tidings.liveProbe" -}}
+{{- if include "tidings.clientCertificates" . -}}
+tcpSocket: { port: http }
+{{- else -}}
+httpGet: { path: /v1/health/live, port: http, scheme: {{ include "tidings.scheme" . | upper }} }
+{{- end }}
+{{- end }}

@@ -15,6 +15,18 @@ spec:
     - port: http
       path: /v1/metrics
       interval: {{ .Values.serviceMonitor.interval }}
+      scheme: {{ include "tidings.scheme" . }}
+      {{- with (.Values.tls).secretName }}
+      tlsConfig:
+        serverName: {{ include "tidings.name" $ }}
+        {{- if ($.Values.tls).caKey }}
+        ca: { secret: { name: {{ . }}, key: {{ ($.Values.tls).caKey }} } }
+        {{- end }}
+        {{- if include "tidings.clientCertificates" $ }}
+        cert: { secret: { name: {{ . }}, key: tls.crt } }
+        keySecret: { name: {{ . }}, key: tls.key }
+        {{- end }}
+      {{- end }}
       authorization:
         credentials: { name: {{ include "tidings.secret" . }}, key: token }
 {{- end }}

@@ -2,6 +2,10 @@
 {{- if not (has (int .Values.servers) (list 1 3 5)) }}
 {{- fail (printf "servers is %v; use 1, 3 or 5: an even number tolerates no more failures" .Values.servers) }}
 {{- end }}
+{{- $clientCertificates := include "tidings.clientCertificates" . }}
+{{- if and $clientCertificates (not (.Values.tls).secretName) }}
+{{- fail "config has http.tls_client_ca, so the readiness probe needs a certificate; set tls.secretName" }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -73,23 +77,42 @@ spec:
             - { name: TIDINGS_SERF_BIND, value: "off" }
             - { name: TIDINGS_SERF_RPC_ADDR, value: "off" }
             - { name: TIDINGS_SOCKET_PATHS, value: "off" }
+            {{- if (.Values.tls).secretName }}
+            - { name: TIDINGS_HTTP_TLS_CERT, value: /run/secrets/tidings-tls/tls.crt }
+            - { name: TIDINGS_HTTP_TLS_KEY, value: /run/secrets/tidings-tls/tls.key }
+            {{- end }}
             # For `kubectl exec … -- tidings server list`.
             - { name: TIDINGS_TOKEN_FILE, value: /run/secrets/tidings/token }
+            {{- if (.Values.tls).secretName }}
+            - { name: TIDINGS_ADDR, value: "https://127.0.0.1:7480" }
+            - { name: TIDINGS_TLS_SERVER_NAME, value: {{ $name }} }
+            {{- with (.Values.tls).caKey }}
+            - { name: TIDINGS_CACERT, value: /run/secrets/tidings-tls/{{ . }} }
+            {{- end }}
+            {{- end }}
+            {{- if $clientCertificates }}
+            - { name: TIDINGS_CLIENT_CERT, value: /run/secrets/tidings-tls/tls.crt }
+            - { name: TIDINGS_CLIENT_KEY, value: /run/secrets/tidings-tls/tls.key }
+            {{- end }}
           ports:
             - { name: http, containerPort: 7480 }
             - { name: peers, containerPort: 7481 }
           # The agent listens only after it has recovered its data.
           startupProbe:
-            httpGet: { path: /v1/health/live, port: http }
+            {{- include "tidings.liveProbe" . | nindent 12 }}
             periodSeconds: 5
             failureThreshold: {{ mul .Values.startupMinutes 12 }}
           livenessProbe:
-            httpGet: { path: /v1/health/live, port: http }
+            {{- include "tidings.liveProbe" . | nindent 12 }}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: { path: /v1/health/ready, port: http }
+            {{- if $clientCertificates }}
+            exec: { command: [tidings, status, --ready] }
+            {{- else }}
+            httpGet: { path: /v1/health/ready, port: http, scheme: {{ include "tidings.scheme" . | upper }} }
+            {{- end }}
             periodSeconds: 5
             timeoutSeconds: 3
           resources: {{- toYaml .Values.resources | nindent 12 }}
@@ -101,11 +124,18 @@ spec:
             - { name: data, mountPath: /var/lib/tidings }
             - { name: config, mountPath: /etc/tidings, readOnly: true }
             - { name: secrets, mountPath: /run/secrets/tidings, readOnly: true }
+            {{- if (.Values.tls).secretName }}
+            - { name: tls, mountPath: /run/secrets/tidings-tls, readOnly: true }
+            {{- end }}
       volumes:
         - name: config
           configMap: { name: {{ $name }} }
         - name: secrets
           secret: { secretName: {{ include "tidings.secret" . }}, defaultMode: 0440 }
+        {{- with (.Values.tls).secretName }}
+        - name: tls
+          secret: { secretName: {{ . }}, defaultMode: 0440 }
+        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data
