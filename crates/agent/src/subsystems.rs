@@ -17,7 +17,7 @@ use crate::certificates::PresentedCertificates;
 use crate::config::Config;
 use crate::error::{RunError, StartError};
 use crate::events_sockets::{EventsSockets, RunningSockets};
-use crate::gluster::{GlusterReceiver, GlusterServerId, RunningReceiver, shared_settings};
+use crate::gluster::{GlusterReceiver, GlusterServerId, RunningReceiver};
 use crate::http_server::HttpServer;
 use crate::join_report::{JoinReport, check_servers};
 use crate::known_servers::{KnownServers, MemberTrust};
@@ -224,6 +224,7 @@ impl BoundSubsystems {
         let sink = TimelineSink::new(backend.clone(), payload_validators, self.gluster_server);
         let sink: Arc<dyn EventSink> = Arc::new(sink);
         let replica = self.role.replica();
+        let pool_node = self.pool.as_ref().map(PoolMember::node);
         Ok(RunningSubsystems {
             http,
             http_listener: self.http_listener,
@@ -231,7 +232,7 @@ impl BoundSubsystems {
             sockets: self.sockets.serve(&sink),
             gluster: self
                 .gluster
-                .map(|gluster| gluster.serve(sink, shared_settings::follow(backend))),
+                .map(|gluster| gluster.serve(sink, backend, pool_node)),
             delivery: replica
                 .cloned()
                 .map(|replica| Delivery::start(replica, wiring::delivery_config(config))),

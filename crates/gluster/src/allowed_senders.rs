@@ -1,11 +1,14 @@
 //! Restricts the senders of datagrams.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ipnet::IpNet;
+use parking_lot::RwLock;
+use tidings_rare_warning::warn_rarely;
 
 /// How long the list of this machine's addresses is used before an unknown sender causes a new one. Interfaces can get
 /// further addresses at any time, for example a virtual address that moves between servers.
@@ -13,13 +16,16 @@ const OWN_ADDRESSES_AGE_MAX: Duration = Duration::from_secs(1);
 /// Minimum time between two log lines about dropped datagrams.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Networks whose datagrams are accepted in addition to those of this machine.
+/// Whose datagrams are accepted in addition to those of this machine. Clones share the list of servers.
 ///
-/// Gluster's daemons send their events to the server on which they run. Only clients that mount a volume on other
-/// machines send theirs over the network. UDP has no authentication, so a sender on the network can also forge its
-/// address, unless routers filter it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct AllowedSenders(Arc<[IpNet]>);
+/// A daemon sends its events to the server from which it has its configuration. That is its own, but while glusterd is
+/// down there, another one. Clients that mount a volume on other machines send theirs over the network too. UDP has no
+/// authentication, so a sender on the network can also forge its address, unless routers filter it.
+#[derive(Clone, Debug, Default)]
+pub struct AllowedSenders {
+    networks: Arc<[IpNet]>,
+    servers: Arc<RwLock<BTreeSet<IpAddr>>>,
+}
 
 impl AllowedSenders {
     /// Parses addresses and networks such as `10.0.0.0/8`. Returns `None` if one is invalid.
@@ -29,7 +35,21 @@ impl AllowedSenders {
             text.parse::<IpNet>().ok().or_else(address)
         };
         let networks: Option<Vec<IpNet>> = networks.into_iter().map(network).collect();
-        Some(AllowedSenders(networks?.into()))
+        Some(AllowedSenders {
+            networks: networks?.into(),
+            servers: Arc::default(),
+        })
+    }
+
+    /// Replaces the addresses of the other Gluster servers.
+    pub fn set_servers(&self, servers: impl IntoIterator<Item = IpAddr>) {
+        let servers = servers.into_iter().map(|server| server.to_canonical());
+        *self.servers.write() = servers.collect();
+    }
+
+    /// The addresses of the other Gluster servers.
+    pub fn servers(&self) -> BTreeSet<IpAddr> {
+        self.servers.read().clone()
     }
 }
 
@@ -54,7 +74,7 @@ impl SenderFilter {
 
     /// Whether datagrams of this sender are accepted.
     pub(crate) fn accepts(&mut self, sender: IpAddr) -> bool {
-        let Some(AllowedSenders(networks)) = &self.allowed else {
+        let Some(AllowedSenders { networks, servers }) = &self.allowed else {
             return true;
         };
         // A socket for IPv6 reports IPv4 senders as `::ffff:10.0.0.1`.
@@ -62,6 +82,7 @@ impl SenderFilter {
         if sender.is_loopback()
             || self.own_addresses.contains(&sender)
             || networks.iter().any(|network| network.contains(&sender))
+            || servers.read().contains(&sender)
         {
             return true;
         }
@@ -77,7 +98,11 @@ impl SenderFilter {
         self.own_addresses_read = Some(Instant::now());
         match own_addresses() {
             Ok(addresses) => self.own_addresses = addresses,
-            Err(error) => tracing::warn!(%error, "cannot list the addresses of this machine"),
+            Err(error) => warn_rarely!(
+                error.kind(),
+                %error,
+                "cannot list the addresses of this machine, so Gluster's events from them are dropped; under systemd, add AF_NETLINK to RestrictAddressFamilies"
+            ),
         }
     }
 
@@ -126,6 +151,16 @@ mod tests {
             assert!(accepts(&own.to_string()), "{own}");
         }
         assert!(SenderFilter::new(None).accepts("203.0.113.1".parse().unwrap()));
-        assert_eq!(AllowedSenders::parse(["10.0.0.0/33"]), None);
+        assert!(AllowedSenders::parse(["10.0.0.0/33"]).is_none());
+    }
+
+    #[test]
+    fn other_servers_are_accepted_while_they_are_listed() {
+        let (allowed, server) = (AllowedSenders::default(), "203.0.113.1".parse().unwrap());
+        let mut filter = SenderFilter::new(Some(allowed.clone()));
+        allowed.set_servers([server]);
+        assert!(filter.accepts(server));
+        allowed.set_servers([]);
+        assert!(!filter.accepts(server));
     }
 }

@@ -46,7 +46,7 @@ const LAST_CHUNKS_MAX: usize = 256;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Addresses and buffer size of the sockets, and who may send to them.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct DatagramReceiverConfig {
     /// Addresses to bind. Port 0 selects a free port.
     pub addresses: Vec<SocketAddr>,

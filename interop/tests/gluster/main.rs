@@ -13,6 +13,7 @@ mod malformed_datagrams;
 mod receiver;
 mod server;
 mod shell;
+mod tokens;
 mod webhook_input;
 
 use std::collections::BTreeMap;

@@ -22,7 +22,8 @@ mkdir /run/gluster
 set +e
 while IFS= read -r line; do
     sh -c "$line" </dev/null 2>&1
-    echo; echo "-- ended with $?"
+    status=$?
+    echo; echo "-- ended with $status"
 done"#;
 
 /// A shell that sees the state of one Gluster server in place of this machine's.

@@ -4,7 +4,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tidings_api::{Metric, StatusSource};
-use tidings_gluster::{DatagramCounters, DatagramCounts};
+use tidings_gluster::{AllowedSenders, DatagramCounters, DatagramCounts};
+use tokio::sync::watch;
+
+use crate::gluster::shared_settings::ServerAccess;
 
 /// Status and metrics of Gluster's events.
 #[derive(Debug)]
@@ -19,6 +22,10 @@ pub(crate) struct GlusterMetrics {
     /// Notices about suppressed events, which the agent creates itself.
     pub(crate) notices: Counter,
     waiting_bytes: Counter,
+    pub(crate) access: watch::Sender<ServerAccess>,
+    /// Why the last submitted event was rejected; `None` if it was stored.
+    pub(crate) last_rejection: Mutex<Option<String>>,
+    pub(crate) allowed_senders: AllowedSenders,
 }
 
 /// The current sockets, which may be closed and opened again.
@@ -50,7 +57,11 @@ impl Counter {
 }
 
 impl GlusterMetrics {
-    pub(crate) fn new(addresses: &[SocketAddr], datagrams: DatagramCounters) -> GlusterMetrics {
+    pub(crate) fn new(
+        addresses: &[SocketAddr],
+        datagrams: DatagramCounters,
+        allowed_senders: AllowedSenders,
+    ) -> GlusterMetrics {
         GlusterMetrics {
             sockets: Mutex::new(SocketState {
                 addresses: addresses.to_vec(),
@@ -65,6 +76,9 @@ impl GlusterMetrics {
             suppressed: Counter::default(),
             notices: Counter::default(),
             waiting_bytes: Counter::default(),
+            access: watch::Sender::default(),
+            last_rejection: Mutex::default(),
+            allowed_senders,
         }
     }
 
@@ -115,6 +129,15 @@ impl GlusterMetrics {
         arrived.saturating_sub(handled)
     }
 
+    /// Why events do not reach the timeline.
+    fn not_stored(&self) -> Option<String> {
+        let problem = self.access.borrow().problem();
+        problem.or_else(|| {
+            let reason = self.last_rejection.lock().clone()?;
+            Some(format!("the last event was rejected: {reason}"))
+        })
+    }
+
     /// Invalid events, and datagrams that the kernel dropped.
     pub(crate) fn losses(&self) -> (u64, u64) {
         let datagrams = self.datagrams();
@@ -150,6 +173,8 @@ impl StatusSource for GlusterMetrics {
         json!({
             "Udp": addresses,
             "Problem": error,
+            "NotStored": self.not_stored(),
+            "OtherServers": self.allowed_senders.servers(),
             "Restarts": restarts,
             "Received": self.datagrams().received,
             "Recorded": self.recorded.read(),
@@ -198,7 +223,7 @@ impl StatusSource for GlusterMetrics {
             ),
             counter(
                 "tidings_gluster_refused_total",
-                "Datagrams that were not valid Gluster events.",
+                "Datagrams that were not valid Gluster events, and events that a server rejected.",
                 rejected,
             ),
             counter(

@@ -3,9 +3,10 @@
 mod backlog;
 mod listener;
 mod metrics;
+mod other_servers;
 mod receiver;
 mod server_id;
-pub(crate) mod shared_settings;
+mod shared_settings;
 
 pub(crate) use receiver::{GlusterReceiver, RunningReceiver};
 pub(crate) use server_id::GlusterServerId;

@@ -5,9 +5,9 @@
 //! ```
 //!
 //! A daemon neither waits for an answer nor sends a datagram again. So the backlog keeps events in memory while the
-//! sink cannot accept them, because there is no leader or the spool is full. A group is submitted until it succeeds,
-//! and before any later group, which preserves the order. When the backlog is full, datagrams wait in the buffers of
-//! the sockets. The kernel drops and counts those that do not fit there.
+//! sink cannot accept them, because there is no leader, the spool is full, or a relay's token may not publish them. A
+//! group is submitted until it succeeds, and before any later group, which preserves the order. When the backlog is
+//! full, datagrams wait in the buffers of the sockets. The kernel drops and counts those that do not fit there.
 //!
 //! The shared settings can disable or limit events. These are dropped before the backlog; notices on the timeline say
 //! that events are missing.
@@ -15,22 +15,26 @@
 use std::future::Future;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use tidings_api::StatusSource;
+use tidings_api::{Backend, StatusSource};
 use tidings_events_socket::{Accepted, EventSink, Rejection};
 use tidings_gluster::{
     AllowedSenders, BindError, DatagramReceiver, DatagramReceiverConfig, GlusterEvent, Limiter,
     LogLevel, Notice, ReceivedDatagram, Settings,
 };
+use tidings_rare_warning::warn_rarely;
+use tidings_serf_node::Pool;
 use tidings_timeline::EncodedCommands;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 use tracing::{error, info, warn};
 
 use crate::config::Config;
@@ -39,6 +43,8 @@ use crate::gluster::GlusterServerId;
 use crate::gluster::backlog::Backlog;
 use crate::gluster::listener::Listener;
 use crate::gluster::metrics::GlusterMetrics;
+use crate::gluster::other_servers;
+use crate::gluster::shared_settings::{self, ServerAccess};
 
 /// Pause before a group is submitted again, unless the sink returns another one.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -46,6 +52,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// How often the receiver checks for new settings and for notices of the limiter.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// How long denied events wait for the servers' next answer about the relay's token, which is due every 5 s.
+const ACCESS_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a stop waits until the backlog is submitted.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -55,6 +63,7 @@ pub(crate) struct GlusterReceiver {
     limiter: Limiter,
     backlog: Backlog,
     server: Arc<GlusterServerId>,
+    info_file: Option<PathBuf>,
     metrics: Arc<GlusterMetrics>,
 }
 
@@ -62,6 +71,7 @@ pub(crate) struct GlusterReceiver {
 pub(crate) struct RunningReceiver {
     closing: CancellationToken,
     task: JoinHandle<()>,
+    _other_servers: AbortOnDropHandle<()>,
     metrics: Arc<GlusterMetrics>,
 }
 
@@ -103,13 +113,18 @@ impl GlusterReceiver {
             // The machine has no IPv6, so no daemon can send to this address.
             warn!(%address, reason = %source, "cannot receive Gluster's events at this address");
         }
-        let metrics = GlusterMetrics::new(datagrams.addresses(), datagrams.counters());
+        let metrics = GlusterMetrics::new(
+            datagrams.addresses(),
+            datagrams.counters(),
+            allowed_senders.clone(),
+        );
         let limits = config.limits.event.clone();
         Ok(Some(GlusterReceiver {
             listener: Listener::new(datagrams, allowed_senders),
             limiter: Limiter::default(),
             backlog: Backlog::new(&config.node.name, limits, config.gluster.waiting_bytes),
             server: Arc::clone(server),
+            info_file: config.gluster.info_file.clone(),
             metrics: Arc::new(metrics),
         }))
     }
@@ -124,14 +139,28 @@ impl GlusterReceiver {
         self.metrics.clone()
     }
 
-    /// Starts to submit events to `sink`, except those that the settings disable or limit.
+    /// Starts to submit events to `sink`, except those that the settings of `backend` disable or limit.
     pub(crate) fn serve(
         self,
         sink: Arc<dyn EventSink>,
+        backend: Backend,
+        pool: Option<Pool>,
+    ) -> RunningReceiver {
+        let settings = shared_settings::follow(backend, self.metrics.access.clone());
+        self.serve_with(sink, settings, pool)
+    }
+
+    fn serve_with(
+        self,
+        sink: Arc<dyn EventSink>,
         settings: watch::Receiver<Settings>,
+        pool: Option<Pool>,
     ) -> RunningReceiver {
         let closing = CancellationToken::new();
+        let allowed = self.metrics.allowed_senders.clone();
+        let other_servers = other_servers::follow(allowed, self.info_file.clone(), pool);
         RunningReceiver {
+            _other_servers: AbortOnDropHandle::new(tokio::spawn(other_servers)),
             closing: closing.clone(),
             metrics: Arc::clone(&self.metrics),
             task: tokio::spawn(self.run(sink, settings, closing)),
@@ -156,7 +185,10 @@ impl GlusterReceiver {
         {
             if submission.is_none() {
                 let group = self.backlog.next_group();
-                submission = group.map(|group| submit(Arc::clone(&sink), group).boxed());
+                submission = group.map(|group| {
+                    let access = self.metrics.access.subscribe();
+                    submit_when_permitted(Arc::clone(&sink), group, access).boxed()
+                });
             }
             tokio::select! {
                 () = closing.cancelled(), if !is_stopped => {
@@ -238,12 +270,22 @@ impl GlusterReceiver {
     }
 
     fn count_results(&self, results: Results, losses: &mut LossLog) {
+        if let Some(last) = results.last() {
+            let reason = last.as_ref().err().map(|refused| refused.message.clone());
+            *self.metrics.last_rejection.lock() = reason;
+        }
         for result in results {
             match result {
                 Ok(Accepted::Recorded(_)) => self.metrics.recorded.add(1),
                 Ok(Accepted::Spooled) => self.metrics.spooled.add(1),
                 Err(refused) => {
                     self.metrics.rejected.add(1);
+                    let reason = &refused.message;
+                    warn_rarely!(
+                        reason,
+                        reason,
+                        "a Gluster event is lost: a server rejected it"
+                    );
                     losses.reason = Some(refused.message);
                 }
             }
@@ -289,6 +331,36 @@ fn log_event(event: &GlusterEvent, settings: &Settings) {
 
 /// The result of each event of a group.
 type Results = Vec<Result<Accepted, Rejection>>;
+
+/// Like [`submit`], but keeps the group while the relay's token may not publish Gluster's events at all.
+async fn submit_when_permitted(
+    sink: Arc<dyn EventSink>,
+    group: EncodedCommands,
+    mut access: watch::Receiver<ServerAccess>,
+) -> Results {
+    let is_denied = |result: &Result<Accepted, Rejection>| {
+        result
+            .as_ref()
+            .is_err_and(|refused| refused.code == "permission_denied")
+    };
+    loop {
+        // The receiver's metrics keep the channel open.
+        let _ = access
+            .wait_for(|it| *it != ServerAccess::PublishDenied)
+            .await;
+        let results = submit(Arc::clone(&sink), group.clone()).await;
+        if !results.iter().all(is_denied) {
+            return results;
+        }
+        // Either the token has just lost the permission, or it lacks it for these events only.
+        if *access.borrow_and_update() != ServerAccess::PublishDenied {
+            let _ = timeout(ACCESS_TIMEOUT, access.changed()).await;
+        }
+        if *access.borrow() != ServerAccess::PublishDenied {
+            return results;
+        }
+    }
+}
 
 /// Submits a group until the sink accepts it.
 async fn submit(sink: Arc<dyn EventSink>, group: EncodedCommands) -> Results {
@@ -343,7 +415,7 @@ impl LossLog {
             let reason = self.reason.take();
             warn!(
                 refused = rejected - self.rejected,
-                reason, "datagrams were rejected because they were not valid Gluster events"
+                reason, "Gluster events were lost: they were invalid, or a server rejected them"
             );
         }
         if dropped > self.dropped {
@@ -419,7 +491,7 @@ mod tests {
             ..SettingsChange::default()
         };
         let settings = Settings::default().with(&change).unwrap();
-        let running = receiver.serve(sink.clone(), watch::channel(settings).1);
+        let running = receiver.serve_with(sink.clone(), watch::channel(settings).1, None);
         let sender = UdpSocket::bind("127.0.0.1:0").unwrap();
         let wait_for = async |name: &str, count: u64| {
             while status.status_section()[name] != count {

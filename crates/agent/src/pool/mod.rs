@@ -37,6 +37,7 @@ use crate::roles::Role;
 use api::PoolApi;
 use discovery::{Discovery, DiscoveryConfig};
 pub(crate) use plan::{PoolPlan, ReloadableSettings, reloadable_settings};
+pub(crate) use tags::gluster_members;
 use tags::own_tags;
 
 /// Events that can wait in each subscription. Real pools produce about 30 per second.
@@ -75,6 +76,9 @@ impl PoolMember {
             .tags
             .0
             .extend(own_tags(&advertised, role.timeline_id(), gossip).0);
+        if !config.gluster.udp.is_empty() {
+            plan.plan.pool.tags.0.extend([tags::gluster_tag()]);
+        }
         let api_events = plan
             .plan
             .pool

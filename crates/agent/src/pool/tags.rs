@@ -1,12 +1,13 @@
 //! The member tags by which tidings agents find each other.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use tidings_gossip::Name;
 use tidings_gossip::serf::SerfMember;
 use tidings_gossip::wire::serf::{MemberStatus, Tags};
 use tidings_gossip::wire::{NodeState, State};
+use tidings_serf_node::Pool;
 use tidings_timeline::TimelineId;
 
 use crate::known_servers::PoolServer;
@@ -19,6 +20,8 @@ const PEER: &str = "td_peer";
 const HTTP: &str = "td_http";
 /// The last characters of the timeline's id, which are the random ones.
 const TIMELINE: &str = "td_of";
+/// Present if the agent receives the events of Gluster's daemons.
+const GLUSTER: &str = "td_gluster";
 
 /// Number of characters in `td_of`. All tags of a member are limited to 512 bytes.
 const SHORT_ID_CHARS: usize = 10;
@@ -41,6 +44,19 @@ pub(super) fn own_tags(
         add(HTTP, port_or_address(&advertised.http, gossip));
     }
     Tags(tags)
+}
+
+/// The tag of an agent that receives the events of Gluster's daemons.
+pub(super) fn gluster_tag() -> (Name, Name) {
+    (Name::from(GLUSTER), Name::from("1"))
+}
+
+/// The addresses of the other members with that tag. An agent that is down counts too: its daemons may still run.
+pub(crate) async fn gluster_members(pool: &Pool) -> Vec<IpAddr> {
+    let members = pool.members().await.unwrap_or_default();
+    let others = members.iter().filter(|member| member.name != *pool.name());
+    let tagged = others.filter(|member| tag(member, GLUSTER).is_some());
+    tagged.map(|member| member.addr.ip()).collect()
 }
 
 /// The part of a timeline's id that is in the tags.

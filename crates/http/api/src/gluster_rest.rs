@@ -34,6 +34,24 @@ pub(crate) async fn peers(State(app): State<Arc<App>>) -> Result<Response, ApiEr
     Ok(json_response(&peers))
 }
 
+/// `GET /v1/health/gluster`: the parts of the status that tell whether this agent stores GlusterFS events.
+///
+/// It needs no token, because a relay with a token of its own neither knows the servers' token nor should receive it.
+pub(crate) async fn health(State(app): State<Arc<App>>) -> Response {
+    let mut sources = app.status_sources.iter();
+    let section = sources.find(|source| source.name() == "Gluster");
+    let section = section.map(|source| {
+        let section = source.status_section();
+        let fields = ["Udp", "Problem", "NotStored", "Restarts"];
+        Value::from_iter(fields.map(|name| (name, section[name].clone())))
+    });
+    json_response(&json!({
+        "Node": app.config.node_name,
+        "NotReady": app.backend.not_ready(),
+        "Gluster": section,
+    }))
+}
+
 // glusterd2: pkg/api/peer_resp.go
 fn peer(member: &PoolMember) -> Value {
     json!({

@@ -4,9 +4,10 @@ use std::borrow::Cow;
 
 use axum::extract::{RawQuery, Request};
 use axum::response::Response;
-use http::StatusCode;
+use http::{HeaderValue, StatusCode};
 use serde_json::json;
 use serde_json::value::to_raw_value;
+use tidings_access::{Level, Permission, Right};
 use tidings_event::{DEFAULT_NAMESPACE, NewEvent};
 use tidings_gluster::{Settings, SettingsChange};
 use tidings_timeline::{CommandGroup, Outcome, RecordChange, Rejection, StateView};
@@ -24,6 +25,11 @@ use crate::timeline::CommandResult;
 /// Name of the record that has the settings as JSON. Stored in the timeline, so it must not change.
 pub const GLUSTER_SETTINGS: &str = "gluster/settings";
 
+/// Response header of the settings: the caller may not publish GlusterFS events.
+pub const GLUSTER_DENIED_HEADER: &str = "x-tidings-gluster-denied";
+/// The topic by which that is decided. Every GlusterFS server has events of it.
+const MAIN_TOPIC: &str = "Volume";
+
 /// Attempts to write a change while other clients change the settings too.
 const ATTEMPTS_MAX: usize = 10;
 
@@ -33,9 +39,25 @@ const TOPIC: &str = "Gluster";
 const ALL_EVENTS: &str = "*";
 
 /// `GET /v1/gluster/settings`.
-pub(crate) async fn get(app: ServerApp, RawQuery(query): RawQuery) -> Result<Response, ApiError> {
+pub(crate) async fn get(
+    app: ServerApp,
+    caller: Caller,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    // Relays apply the settings, whatever else their tokens permit.
+    if !caller.has_right(Right::Servers, Level::Read)
+        && !caller.has_right(Right::Agents, Level::Write)
+    {
+        return Err(ApiError::permission_denied());
+    }
     let view = read_state(&app, query.as_deref()).await?;
-    respond(&read_settings(&view)?.1)
+    let mut response = respond(&read_settings(&view)?.1)?;
+    let grants = caller.grants();
+    if !grants.permits(Permission::Publish, DEFAULT_NAMESPACE, MAIN_TOPIC, "") {
+        let denied = HeaderValue::from_static("true");
+        response.headers_mut().insert(GLUSTER_DENIED_HEADER, denied);
+    }
+    Ok(response)
 }
 
 /// `PUT /v1/gluster/settings`.

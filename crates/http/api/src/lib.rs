@@ -111,7 +111,7 @@ pub use caller::{RESERVED_TOPIC_CODE, reserved_topic_reason};
 pub use config::{ApiConfig, ClientShare, HttpConfig, PublishConfig, StateConfig, StreamConfig};
 pub use cors::{Origin, OriginError};
 pub use gluster_event::gluster_event;
-pub use gluster_settings::GLUSTER_SETTINGS;
+pub use gluster_settings::{GLUSTER_DENIED_HEADER, GLUSTER_SETTINGS};
 pub use openapi::openapi;
 pub use payload_validation::{
     INVALID_PAYLOAD_CODE, payload_validators, refresh_payload_validators,

@@ -313,7 +313,8 @@ pub(crate) fn table() -> Vec<Route> {
         route(
             Method::GET,
             "/v1/gluster/settings",
-            Action::ReadServers,
+            // The handler checks the rights.
+            Action::ReadOwn,
             || get(gluster_settings::get),
         ),
         route(
@@ -367,6 +368,12 @@ pub(crate) fn table() -> Vec<Route> {
         local(Method::GET, "/v1/health/ready", Action::ReadHealth, || {
             get(status::ready)
         }),
+        local(
+            Method::GET,
+            "/v1/health/gluster",
+            Action::ReadHealth,
+            || get(gluster_rest::health),
+        ),
         local(Method::GET, "/v1/metrics", Action::ReadStatus, || {
             get(metrics_route::metrics)
         }),

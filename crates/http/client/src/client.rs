@@ -129,6 +129,17 @@ impl Client {
         })
     }
 
+    /// Creates a client for the same agents that sends no token.
+    ///
+    /// # Errors
+    /// A file of the TLS settings has become invalid.
+    pub fn without_token(&self) -> Result<Self, ConfigError> {
+        self.with_config(ClientConfig {
+            token: None,
+            ..self.config().clone()
+        })
+    }
+
     /// Creates a client with the settings of the environment, see [`ClientConfig::from_env`].
     ///
     /// # Errors

@@ -3,6 +3,7 @@ use serde_json::Value;
 
 use crate::client::Client;
 use crate::error::ClientError;
+use crate::status::Status;
 
 const PATH: [&str; 3] = ["v1", "gluster", "settings"];
 
@@ -25,6 +26,16 @@ impl Client {
     pub async fn change_gluster_settings(&self, change: &Value) -> Result<Value, ClientError> {
         self.request_json(Method::PUT, &PATH, &[], Some(change))
             .await
+    }
+
+    /// Returns the parts of the agent's status that tell whether it stores Gluster's events. Needs no token.
+    ///
+    /// # Errors
+    /// The agent does not respond, or is of a version without this route.
+    pub async fn gluster_health(&self) -> Result<Status, ClientError> {
+        let path = ["v1", "health", "gluster"];
+        let health = self.request_json(Method::GET, &path, &[], None).await;
+        health.map(Status)
     }
 
     /// Lists the members of the agent's pool, in the format of GlusterD2.

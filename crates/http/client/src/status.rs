@@ -8,7 +8,7 @@ use crate::error::ClientError;
 
 /// The response of `/v1/status`. It is not parsed further, since later versions may add fields.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Status(Value);
+pub struct Status(pub(crate) Value);
 
 impl Status {
     /// The complete JSON.

@@ -67,6 +67,7 @@ mod tests {
             vec!["webhook-add", url],
             vec!["webhook-add", url, "-t", "T", "-s", "S", "--json"],
             vec!["webhook-mod", url, "--bearer_token", "T", "--secret", "S"],
+            vec!["webhook-add", url, "--bearer-token", "T"],
             vec!["webhook-del", url, "--json"],
             vec!["webhook-test", url],
             vec!["config-get", "--name", "port", "--json"],

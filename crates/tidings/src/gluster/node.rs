@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use futures_util::future::join_all;
 use serde_json::Value;
-use tidings_client::{Client, Server, Status};
+use tidings_client::{Client, ClientError, Server, Status};
 
 use crate::gluster::report::NodeStatus;
 
@@ -21,10 +21,18 @@ pub struct Node {
 }
 
 impl Node {
-    /// All servers, sorted by name. The webhooks are stored on all of them.
+    /// All servers, sorted by name. The webhooks are stored on all of them. If the token may not list them, the agent
+    /// behind `client` stands for them.
     pub async fn servers(client: &Client) -> anyhow::Result<Vec<Node>> {
         let own_name = node_name(&client.status().await.context("cannot get the status")?);
-        let known = client.servers().await.context("cannot list the servers")?;
+        let known = match client.servers().await {
+            Err(error) if is_denied(&error) => {
+                note_missing_right("servers", "servers");
+                let (name, client) = (own_name, Ok(client.clone()));
+                return Ok(vec![Node { name, client }]);
+            }
+            known => known.context("cannot list the servers")?,
+        };
         let servers = known.servers.into_iter();
         let mut nodes: Vec<Node> = servers
             .map(|server| Node {
@@ -47,8 +55,12 @@ impl Node {
             let client = Ok(client.clone());
             nodes.push(Node { name, client });
         }
+        let peers = client.peers().await;
+        if peers.as_ref().is_err_and(is_denied) {
+            note_missing_right("relays", "agents");
+        }
         // An agent without a pool lists no members.
-        let peers = client.peers().await.unwrap_or_default();
+        let peers = peers.unwrap_or_default();
         for peer in peers.as_array().into_iter().flatten() {
             let name = peer["name"].as_str().unwrap_or_default();
             // Only tidings agents have such an address.
@@ -67,14 +79,14 @@ impl Node {
 
     /// Whether the node is ready and receives the events of GlusterFS's daemons, as `glustereventsd` does.
     pub async fn check_events(&self) -> NodeStatus {
-        let status = match self.status().await {
+        let status = match self.request(health).await {
             Ok((_, status)) => status,
-            Err(reason) => return NodeStatus::down(&self.name, reason),
+            Err(row) => return row,
         };
-        let problem = match status.get("/NotReady").and_then(Value::as_str) {
-            Some(reason) => Some(reason.to_owned()),
-            None => listening_problem(&status),
-        };
+        let text = |pointer| Some(status.get(pointer)?.as_str()?.to_owned());
+        let problem = text("/NotReady")
+            .or_else(|| listening_problem(&status))
+            .or_else(|| text("/Gluster/NotStored"));
         NodeStatus::up(&self.name, problem)
     }
 
@@ -83,9 +95,9 @@ impl Node {
     pub async fn check_listening(&self, is_on: bool, restarts: u64) -> Option<NodeStatus> {
         let mut problem = None;
         for _ in 0..ATTEMPTS_MAX {
-            let status = match self.status().await {
+            let status = match self.request(health).await {
                 Ok((_, status)) => status,
-                Err(reason) => return Some(NodeStatus::down(&self.name, reason)),
+                Err(row) => return Some(row),
             };
             status.get("/Gluster/Udp")?;
             let applied_restarts = status.get("/Gluster/Restarts").and_then(Value::as_u64);
@@ -105,9 +117,9 @@ impl Node {
 
     /// Sends a test event from the node to a webhook, with its current settings or as changed by `change`.
     pub async fn check_webhook(&self, name: &str, change: Option<&Value>) -> NodeStatus {
-        let client = match self.status().await {
+        let client = match self.request(Client::status).await {
             Ok((client, _)) => client,
-            Err(reason) => return NodeStatus::down(&self.name, reason),
+            Err(row) => return row,
         };
         let tested = match change {
             Some(change) => client.try_webhook(name, change).await,
@@ -128,7 +140,7 @@ impl Node {
             match self.applied().await {
                 Ok(applied) if applied >= newest => return NodeStatus::up(&self.name, None),
                 Ok(applied) => behind = newest - applied,
-                Err(reason) => return NodeStatus::down(&self.name, reason),
+                Err(row) => return row,
             }
             tokio::time::sleep(RETRY_DELAY).await;
         }
@@ -136,26 +148,70 @@ impl Node {
         NodeStatus::up(&self.name, Some(problem))
     }
 
-    /// The index of the last log entry that the node has applied.
-    async fn applied(&self) -> Result<u64, String> {
-        let (_, status) = self.status().await?;
-        let applied = status.get("/Log/Applied").and_then(Value::as_u64);
-        applied.ok_or_else(|| "its status has no /Log/Applied".to_owned())
+    /// The index of the last log entry that the node has applied, or else the node's result.
+    async fn applied(&self) -> Result<u64, NodeStatus> {
+        let (client, status) = self.request(Client::status).await?;
+        if let Some(applied) = status.get("/Log/Applied").and_then(Value::as_u64) {
+            return Ok(applied);
+        }
+        // The token may not see the log's progress. A server that is ready follows the leader.
+        let problem = match client.health().await {
+            Ok(health) => health.not_ready,
+            Err(error) => Some(error.to_string()),
+        };
+        Err(NodeStatus::up(&self.name, problem))
     }
 
-    async fn status(&self) -> Result<(&Client, Status), String> {
-        let client = self.client.as_ref().map_err(Clone::clone)?;
-        let status = client.status().await;
-        let status = status.map_err(|error| error.last_try().to_string())?;
+    /// Requests a status from the node. The error is the node's result.
+    async fn request(
+        &self,
+        request: impl AsyncFn(&Client) -> Result<Status, ClientError>,
+    ) -> Result<(&Client, Status), NodeStatus> {
+        let down = |reason| NodeStatus::down(&self.name, reason);
+        let client = self
+            .client
+            .as_ref()
+            .map_err(|reason| down(reason.clone()))?;
+        let status = request(client).await.map_err(|error| {
+            let error = error.last_try();
+            match error {
+                ClientError::Refused { .. } => {
+                    NodeStatus::up(&self.name, Some(format!("cannot check it: {error}")))
+                }
+                _ => down(error.to_string()),
+            }
+        })?;
         match node_name(&status) {
             name if name == self.name => Ok((client, status)),
             // For example, a server that advertises a loopback address leads to the local agent.
-            name => Err(format!(
+            name => Err(down(format!(
                 "{name} responds at its address, {}; set http.advertise there",
                 client.address()
-            )),
+            ))),
         }
     }
+}
+
+/// The parts of an agent's status that concern GlusterFS's events.
+pub async fn health(client: &Client) -> Result<Status, ClientError> {
+    let Ok(anonymous) = client.without_token() else {
+        return client.gluster_health().await;
+    };
+    match anonymous.gluster_health().await {
+        // Earlier versions have only the whole status.
+        Err(error) if matches!(error.last_try(), ClientError::Refused { .. }) => {
+            client.status().await
+        }
+        health => health,
+    }
+}
+
+fn is_denied(error: &ClientError) -> bool {
+    matches!(error.last_try(), ClientError::Refused { status: 403, .. })
+}
+
+fn note_missing_right(nodes: &str, right: &str) {
+    eprintln!("note: other {nodes} are not listed, because the token lacks the right {right}=read");
 }
 
 /// Whether all servers have applied the newest log entry that any of them has applied.
@@ -178,6 +234,10 @@ fn listening_problem(status: &Status) -> Option<String> {
         (Some(addresses), _) if !addresses.is_empty() => None,
         (Some(_), Some(problem)) => Some(problem.to_owned()),
         (Some(_), None) => Some("stopped; `start` makes all nodes listen again".to_owned()),
+        // An earlier version hides the section from a token without the right.
+        (None, _) if status.as_value().get("NotReady").is_none() => {
+            Some("cannot check it: the token lacks the right agents=read".to_owned())
+        }
         (None, _) => Some("does not listen for GlusterFS's daemons, see --gluster-udp".to_owned()),
     }
 }

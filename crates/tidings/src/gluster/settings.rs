@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use tidings_client::Client;
 use tidings_gluster::{EventPattern, LogLevel, RateLimit, Settings, SettingsChange, Tag};
 
+use crate::gluster::node::health;
 use crate::gluster::report::{json_envelope, settings_table};
 use crate::gluster::verb::{Failure, JsonArgs};
 use crate::printable::printable;
@@ -107,7 +108,7 @@ pub async fn get(client: &Client, args: &GetArgs) -> Result<String, Failure> {
         return Err(Failure::InvalidConfig);
     }
     let settings = current(client).await?;
-    let status = client.status().await.context("cannot get the status")?;
+    let status = health(client).await.context("cannot get the status")?;
     let values = [
         (LOG_LEVEL, json!(settings.log_level)),
         // The port is a setting of each agent; this is the one of the agent behind `client`.

@@ -144,7 +144,12 @@ pub struct WebhookArgs {
     #[command(flatten)]
     webhook: UrlArgs,
     /// Token that is sent in the header `Authorization: Bearer`
-    #[arg(short = 't', long = "bearer_token", value_name = "TOKEN")]
+    #[arg(
+        short = 't',
+        long = "bearer_token",
+        visible_alias = "bearer-token",
+        value_name = "TOKEN"
+    )]
     bearer_token: Option<String>,
     /// Secret that signs a token for each event
     #[arg(short = 's', long, value_name = "SECRET")]

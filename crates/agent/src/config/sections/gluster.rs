@@ -63,15 +63,15 @@ pub(super) static SECTION: Section = Section {
                 },
             ),
             "Addresses and networks that may send events to `gluster.udp`, in addition to this \
-             machine. Gluster's daemons send to their own server, so they need no entry. Clients \
-             that mount a volume on other machines do. Datagrams from elsewhere are dropped and \
+             machine and the other Gluster servers that the agent knows. Clients that mount a \
+             volume on other machines need an entry. Datagrams from elsewhere are dropped and \
              counted.",
         ),
         Setting::new(
             "gluster.info_file",
             &Field::new(|c| &mut c.gluster.info_file, OrOff(File)),
             "File in which this machine's Gluster server stores its UUID. The server's events \
-             carry this UUID.",
+             carry this UUID. The folder `peers` beside it names the other Gluster servers.",
         ),
         Setting::new(
             "gluster.waiting_bytes",

@@ -23,6 +23,20 @@ pub(super) fn paths() -> Value {
                     "properties": { "Live": { "const": true } } })),
             )),
         },
+        "/v1/health/gluster": {
+            "get": without_token(operation(
+                "glusterHealth",
+                "Check whether the agent receives and stores GlusterFS events. Requires no token.",
+                json_response(json!({ "type": "object", "required": ["Node", "NotReady", "Gluster"],
+                    "properties": { "Node": { "type": "string" },
+                        "NotReady": { "type": ["string", "null"] },
+                        "Gluster": { "type": ["object", "null"], "description": "null without gluster.udp.",
+                            "properties": { "Udp": { "type": "array", "items": { "type": "string" } },
+                                "Problem": { "type": ["string", "null"], "description": "Why the agent cannot listen." },
+                                "NotStored": { "type": ["string", "null"], "description": "Why events do not reach the timeline." },
+                                "Restarts": { "type": "integer" } } } } })),
+            )),
+        },
         "/v1/health/ready": { "get": ready() },
         "/v1/metrics": {
             "get": operation(

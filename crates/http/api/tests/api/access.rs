@@ -190,6 +190,7 @@ const ROUTES: &[(&str, &str, Needs)] = &[
     ("post", "/v1/snapshot", Right("Access", "write")),
     ("get", "/v1/status", AnyToken),
     ("get", "/v1/metrics", Right("Agents", "read")),
+    ("get", "/v1/health/gluster", Nothing),
     ("get", "/v1/health/live", Nothing),
     ("get", "/v1/health/ready", Nothing),
     ("get", "/v1/openapi.json", AnyToken),
