@@ -299,7 +299,9 @@ async fn every_route_requires_its_permission() {
             );
         }
         let without = status(&server, method, path, Some(others)).await;
-        let is_enough = matches!(needs, Nothing | AnyToken);
+        // The other rights include that of relays, which apply these settings.
+        let is_for_relays = (*method, *path) == ("get", "/v1/gluster/settings");
+        let is_enough = matches!(needs, Nothing | AnyToken) || is_for_relays;
         assert_eq!(
             without != 403,
             is_enough,
@@ -743,4 +745,18 @@ async fn tokens_of_other_issuers_give_the_access_of_their_claims() {
     }
     send(&server, OWN, "DELETE", "/v1/issuers/nomad", &Value::Null).await;
     assert_eq!(publish(&nomad.sign(&claims(json!({})))).await, 403);
+}
+
+#[tokio::test]
+async fn gluster_settings_need_the_right_of_servers_or_of_relays() {
+    let server = guarded_server().await;
+    for (rights, expected) in [
+        (json!({ "Servers": "read" }), 200),
+        (json!({ "Agents": "write" }), 200),
+        (json!({ "Agents": "read", "Webhooks": "write" }), 403),
+    ] {
+        let (_, token) = create_token(&server, &json!({ "Rights": rights })).await;
+        let found = status(&server, "get", "/v1/gluster/settings", Some(&token)).await;
+        assert_eq!(found, expected, "{rights}");
+    }
 }
