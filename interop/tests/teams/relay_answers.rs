@@ -154,6 +154,18 @@ fn relay_applies_a_changed_policy_to_new_streams() -> Result<()> {
 }
 
 #[test]
+fn relay_ignores_tokens_if_no_agent_requires_one() -> Result<()> {
+    let server = Agent::start()?;
+    let relay = start_relay(&server, &[&server], AgentOptions::default())?;
+    let team = team_token(&server, "team", &["a"])?;
+    revoke(&server, &team)?;
+    for agent in [&server, &relay.agent] {
+        send(agent, &team.secret, "PUT", "/v1/state/S/k", &json!({}))?.json()?;
+    }
+    Ok(())
+}
+
+#[test]
 fn relay_without_a_token_of_its_own_applies_those_of_teams() -> Result<()> {
     let server = Agent::start_with(guarded())?;
     let relay = start_relay(&server, &[&server], AgentOptions::default())?;

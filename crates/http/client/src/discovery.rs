@@ -55,9 +55,9 @@ impl Client {
 async fn list_servers(server: &ServerClient) -> Result<Vec<Url>, ClientError> {
     let list =
         |path| server.exchange_json(server.request(Method::GET, server.url(&["v1", path], &[])));
-    let servers: Servers = match list("servers").await {
-        // Servers of earlier versions have only the first route, and permit it to every token.
-        Err(ClientError::Refused { status: 403, .. }) => list("addresses").await?,
+    let servers: Servers = match list("addresses").await {
+        // Servers of earlier versions lack this route, and list the servers for every token.
+        Err(ClientError::Refused { status: 404, .. }) => list("servers").await?,
         listed => listed?,
     };
     let has_tls = server.client().has_tls();

@@ -333,11 +333,11 @@ async fn discovered_server_replaces_the_configured_one() {
     .unwrap();
     let mut stream = client.stream(from(From::Index(Index(5))));
     assert_eq!(frames(&mut stream, 2).await.0, [5, 6]);
-    assert_eq!(one.requests()[1], "GET /v1/servers");
+    assert_eq!(one.requests()[1], "GET /v1/addresses");
 }
 
 #[tokio::test]
-async fn client_that_may_not_list_servers_discovers_their_addresses() {
+async fn servers_of_earlier_versions_are_discovered_too() {
     let two = ScriptedAgent::start(vec![stream_of("A", vec![frame(6)])]).await;
     let list = format!(r#"{{"Servers":[{{"Http":"{}"}}]}}"#, two.address);
     let (listed, was_listed) = tokio::sync::oneshot::channel();
@@ -348,8 +348,8 @@ async fn client_that_may_not_list_servers_discovers_their_addresses() {
             let _ = was_listed.await;
         }),
         scene(|mut exchange: Exchange| async move {
-            let denied = json("403 Forbidden", "", "{}");
-            exchange.write(denied.as_bytes()).await;
+            let unknown = json("404 Not Found", "", "{}");
+            exchange.write(unknown.as_bytes()).await;
         }),
         scene(move |mut exchange: Exchange| async move {
             exchange.write(json("200 OK", "", &list).as_bytes()).await;
@@ -365,5 +365,5 @@ async fn client_that_may_not_list_servers_discovers_their_addresses() {
     .unwrap();
     let mut stream = client.stream(from(From::Index(Index(5))));
     assert_eq!(frames(&mut stream, 2).await.0, [5, 6]);
-    assert_eq!(one.requests()[2], "GET /v1/addresses");
+    assert_eq!(one.requests()[2], "GET /v1/servers");
 }

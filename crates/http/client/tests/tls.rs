@@ -171,7 +171,7 @@ async fn stream_continues_over_tls_at_a_discovered_server() {
         let frame = in_time(stream.next_frame()).await.unwrap().unwrap();
         assert_eq!(frame.index, Index(index));
     }
-    assert_eq!(one.requests()[1], "GET /v1/servers");
+    assert_eq!(one.requests()[1], "GET /v1/addresses");
 }
 
 #[tokio::test]
