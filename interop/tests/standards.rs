@@ -144,6 +144,7 @@ const REQUESTS: &[(&str, &str, &str, &str)] = &[
         r#"{"Disable":["NONE"]}"#,
     ),
     ("GET", "/v1/servers", "", ""),
+    ("GET", "/v1/addresses", "", ""),
     ("POST", "/v1/servers/transfer-leader?to=none", "", ""),
     ("POST", "/v1/servers/none/promote", "", ""),
     ("DELETE", "/v1/servers/none", "", ""),
@@ -174,6 +175,13 @@ const REQUESTS: &[(&str, &str, &str, &str)] = &[
     ("GET", "/v1/tokens/none", "", ""),
     ("DELETE", "/v1/tokens/none", "", ""),
     ("POST", "/v1/tokens/check", "text/plain", "x"),
+    (
+        "POST",
+        "/v1/audit/denied",
+        JSON,
+        r#"{"Accessor":"","Method":"POST","Path":"/v1/tokens","Target":"","Status":403}"#,
+    ),
+    ("POST", "/v1/audit/denied", JSON, "{}"),
     (
         "PUT",
         "/v1/issuers/i",
