@@ -253,7 +253,7 @@ impl Agent {
         self.signal(Signal::HUP)
     }
 
-    /// Replaces the token in its token file. A reload applies it.
+    /// Replaces the token in its token file.
     pub fn write_token(&self, token: &str) -> Result<()> {
         std::fs::write(self.folder.path().join("token"), token).context("cannot write the token")
     }

@@ -116,6 +116,31 @@ fn g2_agent_with_full_disk_rejects_new_events_and_keeps_old() -> Result<()> {
 }
 
 #[test]
+fn agent_that_waits_for_space_uses_a_renewed_token() -> Result<()> {
+    let (old, new) = ("old-0123456789abcdef", "new-0123456789abcdef");
+    let disk = Tmpfs::mount(160)?;
+    let mut agent = Agent::start_with(AgentOptions {
+        config: "[store]\nreserve_bytes = \"16MiB\"\n".into(),
+        data_dir: Some(disk.path().join("data")),
+        token: Some(old.into()),
+        ..AgentOptions::default()
+    })?;
+    agent.kill()?;
+    disk.fill(0)?;
+    agent.restart_in_place()?;
+    let serving = "the disk is full: this agent serves";
+    agent.await_log(serving, 1)?;
+    agent.write_token(new)?;
+    agent.await_log(serving, 2)?;
+    for (token, status) in [(old, 403), (new, 200)] {
+        let header = [("X-Nomad-Token", token)];
+        let answer = tidings_interop::request(agent.address(), "GET", "/v1/state", &header, b"")?;
+        assert_eq!(answer.status, status, "{}", answer.text());
+    }
+    Ok(())
+}
+
+#[test]
 fn g2_agent_starts_on_a_full_disk_and_accepts_events_once_there_is_space() -> Result<()> {
     let disk = Tmpfs::mount(160)?;
     let mut agent = Agent::start_with(AgentOptions {

@@ -170,6 +170,12 @@ impl PoolMember {
         }
     }
 
+    /// Whether another program has changed the keys in the keyring file. The node reads it only when it starts.
+    pub(crate) async fn has_edited_keyring(&self) -> bool {
+        let path = &self.agent.settings().keyring_file;
+        !path.is_empty() && matches!(self.agent.pool().uses_keys_of(path.into()).await, Ok(false))
+    }
+
     /// Leaves the pool, and waits until the pending changes and this departure are recorded.
     pub(crate) async fn leave(mut self) {
         self.agent.leave().await;

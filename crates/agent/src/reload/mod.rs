@@ -113,7 +113,7 @@ impl RunningAgent {
     /// Applies a prepared reload.
     pub(crate) async fn apply_reload(&mut self, reload: Reload) {
         let Reload {
-            merged,
+            mut merged,
             token,
             access,
             tls,
@@ -132,6 +132,11 @@ impl RunningAgent {
         }
         if let Some(member) = &self.subsystems.pool {
             member.replace_rpc_auth(rpc_auth.as_deref());
+            if member.has_edited_keyring().await {
+                merged
+                    .needs_restart
+                    .push("the content of serf.keyring_file".to_owned());
+            }
         }
         let has_new_names = self.replace_http_tls(http_tls);
         let is_http_changed = token != self.token

@@ -1,7 +1,8 @@
 //! The handle of a running node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
@@ -18,6 +19,7 @@ use tracing::warn;
 
 use crate::events::{Subscriber, Subscription, SubscriptionMode};
 use crate::join_targets::resolve;
+use crate::keyring_file;
 
 /// A handle of a running node. Clones are handles of the same node, which stops when the last one is dropped.
 ///
@@ -213,6 +215,8 @@ pub(crate) struct JoinResult {
 pub(crate) enum Request {
     Members(oneshot::Sender<Vec<SerfMember>>),
     Stats(oneshot::Sender<PoolStats>),
+    /// The keys of this node, the primary one first.
+    OwnKeys(oneshot::Sender<Vec<Vec<u8>>>),
     Coordinate(Name, oneshot::Sender<Option<Coordinate>>),
     Join {
         addresses: Vec<SocketAddr>,
@@ -341,6 +345,21 @@ impl Pool {
     /// The node has stopped.
     pub async fn stats(&self) -> Result<PoolStats, PoolStopped> {
         self.request(Request::Stats).await
+    }
+
+    /// Whether a keyring file has exactly the keys that this node uses, with the same primary key.
+    ///
+    /// # Errors
+    ///
+    /// The node has stopped.
+    pub async fn uses_keys_of(&self, path: PathBuf) -> Result<bool, PoolStopped> {
+        let used = self.request(Request::OwnKeys).await?;
+        let read = tokio::task::spawn_blocking(move || keyring_file::read(&path)).await;
+        let Ok(Ok(stored)) = read else {
+            return Ok(false);
+        };
+        Ok(used.first() == stored.first()
+            && BTreeSet::from_iter(used) == BTreeSet::from_iter(stored))
     }
 
     /// Returns the network coordinate of a member, or `None` if it is not known yet.

@@ -22,6 +22,11 @@ impl Node {
             Request::Members(result) => {
                 let _ = result.send(self.machine.roster().iter().cloned().collect());
             }
+            Request::OwnKeys(result) => {
+                let ring = self.machine.keyring_mut();
+                let keys = ring.iter().flat_map(|ring| ring.keys());
+                let _ = result.send(keys.map(<[u8]>::to_vec).collect());
+            }
             Request::Stats(result) => {
                 let _ = result.send(self.stats());
             }

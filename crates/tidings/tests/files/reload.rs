@@ -24,7 +24,9 @@ fn reload_names_every_change_that_is_not_in_effect() {
     let folder = Folder::new();
     folder.write("serf.json", r#"{"profile":"lan","tags":{"a":"1"}}"#);
     folder.write("token", "0123456789abcdef");
-    let serf = "[serf]\nconfig_file = '$/serf.json'\n";
+    let new_key = || format!("[{:?}]", folder.run("keygen").unwrap().trim());
+    folder.write("keyring", new_key());
+    let serf = "[serf]\nconfig_file = '$/serf.json'\nkeyring_file = '$/keyring'\n";
     let any = "127.0.0.1:0";
     let flags = [
         "--server",
@@ -41,7 +43,8 @@ fn reload_names_every_change_that_is_not_in_effect() {
     agent.wait_until_ready();
     assert!(!reload(&folder, &agent, "was reloaded").contains("in part"));
 
-    folder.write("serf.json", r#"{"profile":"wan","tags":{"a":"2"}}"#);
+    folder.write("serf.json", r#"{"profile":"wan","role":"web"}"#);
+    folder.write("keyring", new_key());
     let changes = "[broker]\nring_bytes = '100MiB'\n[limits]\nevent_bytes = '2KiB'\nquery_bytes = '2KiB'\n\
                    [relay]\ntls_server_name = 'a.example'\n[http]\ntoken_file = '$/token'";
     folder.configure("agent", &format!("{serf}{changes}"));
@@ -50,11 +53,17 @@ fn reload_names_every_change_that_is_not_in_effect() {
     let log = agent.log();
     for expected in [
         "was reloaded only in part",
-        r#"["broker.ring_bytes", "profile in serf.config_file", "http.token_file for peers.address"]"#,
+        r#"["broker.ring_bytes", "profile in serf.config_file", "http.token_file for peers.address", "#,
+        "the content of serf.keyring_file",
         r#"the pool and Nomad keys=["limits.event_bytes"]"#,
     ] {
         assert!(log.contains(expected), "{expected}: {log}");
     }
+    let members = folder.run(&format!(
+        "members --rpc-addr {}",
+        agent.listen_address("serf_rpc")
+    ));
+    assert!(members.unwrap().contains("role=web"));
 }
 
 #[test]

@@ -1,13 +1,14 @@
 //! Tokens and certificates whose files are replaced, without a signal.
 
 use std::fs;
+use std::io::Write as _;
 use std::process::Stdio;
 
 use serde_json::Value;
 
 use crate::folder::{Folder, await_log};
 use crate::nomad::Nomad;
-use crate::real_agent::{Agent, eventually};
+use crate::real_agent::{Agent, describe, event_lines, eventually, finish};
 use crate::tls_receiver::TlsReceiver;
 
 const OLD: &str = "old-0123456789abcdef";
@@ -124,6 +125,28 @@ fn stream_continues_with_a_renewed_token_when_the_previous_one_is_revoked() {
     for stream in &mut streams {
         assert!(stream.take(1)[0].contains("after"));
     }
+}
+
+#[test]
+fn publishing_of_lines_continues_with_a_renewed_token() {
+    let folder = Folder::new();
+    let token = folder.write("token", OLD);
+    let agent = folder.agent("agent", "[http]\ntoken_file = '$/token'", &[]);
+    let mut publish = agent.client(&["publish", "--ndjson", "-", "--token-file", &token]);
+    let mut publish = publish.stdin(Stdio::piped()).spawn().unwrap();
+    let mut input = publish.stdin.take().unwrap();
+    input.write_all(event_lines(0..1).as_bytes()).unwrap();
+    agent.ok(&["stream", "--count", "1", "--token", OLD]);
+    folder.write("token", NEW);
+    await_log(&agent, "renewed the token");
+    input.write_all(event_lines(1..2).as_bytes()).unwrap();
+    drop(input);
+    let ended = finish(publish);
+    assert!(
+        ended.stdout.starts_with(b"2 transactions published, at"),
+        "{}",
+        describe(&ended)
+    );
 }
 
 #[test]

@@ -116,7 +116,9 @@ fn invalid_pem_files_get_specific_errors() {
     assert!(reason(pem, b"", pem).contains("no private key in PEM form"));
     let key = KeyPair::generate().unwrap().serialize_pem();
     let key = key.as_bytes();
-    assert!(reason(pem, key, b"").contains("CA certificate: it contains no certificate"));
+    let own = tidings_tls::Authority::create(Validity::Days(1)).unwrap();
+    let no_authority = reason(own.certificate().as_bytes(), own.key().as_bytes(), b"");
+    assert!(no_authority.contains("CA certificate: it contains no certificate"));
     let pair = reason(pem, key, pem);
     assert!(pair.contains("does not fit the private key"), "{pair}");
 }
