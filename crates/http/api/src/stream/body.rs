@@ -11,6 +11,7 @@ use tracing::error;
 use super::encoding::Encoding;
 use super::request::Heartbeat;
 use super::source::{FrameSource, StreamEnd};
+use super::sse;
 use crate::app::App;
 use crate::caller::Revocation;
 use crate::metrics::GaugeGuard;
@@ -39,6 +40,8 @@ pub(crate) struct StreamBody {
 enum Phase {
     /// Before the first heartbeat, which clients wait for.
     Begin,
+    /// The same for Server-Sent Events, if the heartbeat has to say where the stream begins.
+    BeginWithPosition,
     Events,
     /// The next poll fails. Until then the HTTP library writes what it has buffered.
     Fail,
@@ -80,6 +83,14 @@ impl StreamBody {
         }
     }
 
+    /// Begins Server-Sent Events with an ID, so that a browser that loses the connection before the first event misses
+    /// nothing. Heartbeats with progress have one anyway.
+    pub(crate) fn begin_with_position(&mut self) {
+        if !self.with_progress {
+            self.phase = Phase::BeginWithPosition;
+        }
+    }
+
     fn heartbeat(&self) -> Bytes {
         if self.with_progress {
             self.encoding.progress(self.source.considered())
@@ -114,6 +125,11 @@ impl Body for StreamBody {
             Phase::Begin => {
                 this.phase = Phase::Events;
                 return Poll::Ready(Some(Ok(Frame::data(this.heartbeat()))));
+            }
+            Phase::BeginWithPosition => {
+                this.phase = Phase::Events;
+                let position = sse::position(this.source.considered());
+                return Poll::Ready(Some(Ok(Frame::data(position))));
             }
             Phase::Fail => {
                 this.phase = Phase::End;

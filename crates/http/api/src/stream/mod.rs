@@ -24,6 +24,7 @@ use crate::endless_response::Endless;
 use crate::error::{ApiError, TextError};
 use crate::limits_by_address::Caller as LimitedCaller;
 use crate::response::set_timeline_header;
+use crate::upstream::FollowStart;
 use body::StreamBody;
 use encoding::Encoding;
 use request::{Format, StreamRequest, Transport};
@@ -74,9 +75,18 @@ async fn open(
     let format = request.format.unwrap_or(Format::Frames);
     let encoding = Encoding::new(transport, format, heartbeat.with_progress);
     let client = LimitedCaller::new(&caller.identity().accessor, parts.extensions.get());
+    // A snapshot has no position before its end, and the beginning is the same for the next connection.
+    let has_position = !request.follow.or_snapshot
+        && !matches!(
+            request.follow.from,
+            FollowStart::Snapshot | FollowStart::Beginning
+        );
     let source = source::open(app, request.follow, client).await?;
     let timeline = app.backend.timeline_id();
-    let body = StreamBody::new(app, source, encoding, heartbeat, caller.revocation());
+    let mut body = StreamBody::new(app, source, encoding, heartbeat, caller.revocation());
+    if transport == Transport::Sse && has_position {
+        body.begin_with_position();
+    }
     let mut response = Response::new(Body::new(body));
     response.extensions_mut().insert(Endless);
     let headers = response.headers_mut();

@@ -106,10 +106,9 @@ impl StreamRequest {
                 "EventBroker not configured",
             ));
         }
-        let resume_after = match query.get("last_index") {
-            None => resume_after,
-            Some(text) => Some(parse_last_index(text)?),
-        };
+        // A browser reconnects with the same URL, so its header is newer than the parameter.
+        let last_index = query.get("last_index").map(parse_last_index).transpose()?;
+        let resume_after = resume_after.or(last_index);
         let from = parse_start(&query, index)?;
         let format = parse_format(&query, transport)?;
         let with_progress = parse_flag(&query, "progress")?;

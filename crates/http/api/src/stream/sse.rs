@@ -83,6 +83,11 @@ pub(crate) fn last_event_id(
     }
 }
 
+/// A heartbeat that sets the browser's last event ID. It has no data, so the page gets no message.
+pub(crate) fn position(considered: Index) -> Bytes {
+    Bytes::from(format!(": \nid: {considered}\n\n"))
+}
+
 /// Encodes each line as a message whose ID is the index.
 pub(crate) fn encode_frames(lines: &Bytes) -> Bytes {
     encode(lines, index_digits)

@@ -88,5 +88,5 @@ async fn server_sent_gluster_messages_have_their_index_as_id() {
     }
     let [first, second] = ["gv1", "gv2"].map(|volume| message("VOLUME_START", volume));
     let expected = format!("id: 2\ndata: {first}\n\nid: 4\ndata: {second}\n\n");
-    assert_eq!(text.trim_start_matches(": \n\n"), expected);
+    assert_eq!(text.trim_start_matches(": \nid: 0\n\n"), expected);
 }

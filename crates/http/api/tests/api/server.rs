@@ -265,7 +265,7 @@ async fn shutdown_ends_streams_cleanly_and_completes_requests() {
         )
         .await;
     assert_eq!(lines.chunk().await.unwrap(), b"{}\n");
-    assert_eq!(sse.chunk().await.unwrap(), b": \n\n");
+    assert_eq!(sse.chunk().await.unwrap(), b": \nid: 1\n\n");
     let mut publisher = Connection::connect(server.addr).await;
     let headers = [
         ("content-type", "application/x-ndjson"),

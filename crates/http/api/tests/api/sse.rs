@@ -43,7 +43,7 @@ async fn messages_have_index_and_line_and_heartbeats_are_comments() {
     let head = connection.head().await;
     assert_eq!(head.header("content-type"), Some("text/event-stream"));
     assert_eq!(head.header("cache-control"), Some("no-cache"));
-    assert_eq!(connection.chunk().await.unwrap(), b": \n\n");
+    assert_eq!(connection.chunk().await.unwrap(), b": \nid: 0\n\n");
     let found = messages(&mut connection, 2).await;
     assert_eq!(found[0].0, Some(1));
     assert!(
@@ -91,6 +91,7 @@ async fn last_event_id_overrides_every_other_start() {
     for query in [
         "",
         "?index=1",
+        "?last_index=1",
         "?from=beginning",
         "?from=now",
         "?from=snapshot",
@@ -160,4 +161,27 @@ async fn only_last_cloudevent_of_a_frame_has_an_id() {
         .await;
     let found = messages(&mut connection, 2).await;
     assert_eq!((found[0].0, found[1].0), (None, Some(1)));
+}
+
+#[tokio::test]
+async fn stream_begins_with_the_id_after_which_a_browser_resumes() {
+    let server = Server::with(|config| config.stream.backlog_frames = 2).await;
+    server.timeline.publish_many("Job", 5);
+    for (query, first) in [
+        ("from=now", ": \nid: 5\n\n"),
+        ("from=now&format=cloudevents", ": \nid: 5\n\n"),
+        ("from=now&format=gluster", ": \nid: 5\n\n"),
+        (
+            "from=now&progress=true",
+            "id: 5\ndata: {\"Index\":5,\"Events\":[]}\n\n",
+        ),
+        ("", ": \nid: 3\n\n"),
+        ("index=99", ": \nid: 4\n\n"),
+        ("from=snapshot", ": \n\n"),
+    ] {
+        let target = format!("/v1/event/stream?topic=None&{query}");
+        let mut connection = server.follow(&target, &[SSE]).await;
+        let chunk = String::from_utf8(connection.chunk().await.unwrap()).unwrap();
+        assert_eq!(chunk, first, "{query}");
+    }
 }
