@@ -2,6 +2,8 @@ import { defineConfig } from "vite";
 
 // File names have no hashes: the crate `web-page` includes the files by name, and browsers cache them by ETag.
 export default defineConfig({
+  // Relative URLs, so that the page works below a path prefix of a reverse proxy.
+  base: "./",
   build: {
     outDir: "../crates/http/web-page/dist",
     emptyOutDir: true,

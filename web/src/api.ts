@@ -1,3 +1,4 @@
+import { agentUrl } from "./base";
 import { parseExact } from "./exact";
 
 /** An error response of the server. */
@@ -18,7 +19,10 @@ export interface Answer<T> {
   headers: Headers;
 }
 
-const TOKEN = "tidings-token";
+/** Name of the stored token. Agents below different prefixes of one proxy do not get each other's tokens. */
+function tokenKey(): string {
+  return `tidings-token ${agentUrl("/")}`;
+}
 
 /** Client for the API of the agent that serves this page. */
 export class Api {
@@ -40,7 +44,7 @@ export class Api {
 
   /** Whether the user has entered a token. */
   get hasToken(): boolean {
-    return sessionStorage.getItem(TOKEN) !== null;
+    return sessionStorage.getItem(tokenKey()) !== null;
   }
 
   async change<T>(method: "POST" | "PUT" | "DELETE", path: string, body?: unknown): Promise<T> {
@@ -57,12 +61,14 @@ export class Api {
     signal?: AbortSignal,
   ): Promise<Response> {
     const query = parameters?.toString();
-    const url = query ? `${path}?${query}` : path;
+    const url = agentUrl(query ? `${path}?${query}` : path);
     for (;;) {
-      const token = sessionStorage.getItem(TOKEN);
+      const token = sessionStorage.getItem(tokenKey());
       const headers = new Headers();
       if (token !== null) headers.set("Authorization", `Bearer ${token}`);
       if (body !== undefined) headers.set("Content-Type", "application/json");
+      // Pages of other sites cannot send this, so the agent accepts the change even if a proxy has replaced `Host`.
+      if (method !== "GET") headers.set("X-Requested-With", "tidings");
       const response = await fetch(url, {
         method,
         headers,
@@ -77,7 +83,7 @@ export class Api {
       // Another token would be of no use: this one is valid, but does not permit the request.
       if (token !== null && (await isValid(token))) throw error;
       // If another request has stored a new token meanwhile, retry with that one.
-      if (sessionStorage.getItem(TOKEN) === token) {
+      if (sessionStorage.getItem(tokenKey()) === token) {
         this.dialog ??= this.requestToken();
         await this.dialog;
       }
@@ -87,7 +93,7 @@ export class Api {
 
   private async requestToken(): Promise<void> {
     try {
-      sessionStorage.setItem(TOKEN, await this.askForToken());
+      sessionStorage.setItem(tokenKey(), await this.askForToken());
     } finally {
       this.dialog = undefined;
     }
@@ -95,12 +101,13 @@ export class Api {
 }
 
 async function isValid(token: string): Promise<boolean> {
-  const response = await fetch("/v1/tokens/self", {
+  const response = await fetch(agentUrl("/v1/tokens/self"), {
     headers: { Authorization: `Bearer ${token}` },
     cache: "no-store",
     redirect: "error",
   });
-  return response.ok;
+  // If the agent cannot check the token now, the user need not enter another one.
+  return response.status !== 403;
 }
 
 async function errorOf(response: Response): Promise<ApiError> {
@@ -110,7 +117,7 @@ async function errorOf(response: Response): Promise<ApiError> {
     return new ApiError(response.status, Code, Message);
   } catch {
     // The event stream responds with plain text, as Nomad does.
-    const code = text === "Permission denied" ? "permission_denied" : "";
+    const code = text.startsWith("Permission denied") ? "permission_denied" : "";
     return new ApiError(response.status, code, text || response.statusText || `status ${response.status}`);
   }
 }

@@ -1,3 +1,4 @@
+import { agentUrl } from "./base";
 import type { TimelineEvent } from "./event";
 
 /** A shell command that requests exactly this event. */
@@ -21,7 +22,7 @@ export function curlOfEntry(
 }
 
 function curlCommand(path: string, parameters: Record<string, string>, needsToken: boolean): string {
-  const url = shellQuote(`${location.origin}${path}?${new URLSearchParams(parameters)}`);
+  const url = shellQuote(agentUrl(`${path}?${new URLSearchParams(parameters)}`));
   // The shell inserts the token between double quotes as it is.
   return needsToken ? `curl -sS -H "Authorization: Bearer $TIDINGS_TOKEN" ${url}` : `curl -sS ${url}`;
 }

@@ -33,7 +33,7 @@ function Page(): JSX.Element {
     const next = { ...parseRoute(location.search), ...to };
     const url = urlOf(next);
     if (replaces) history.replaceState(null, "", url);
-    else if (url !== location.pathname + location.search) history.pushState(null, "", url);
+    else if (url !== `./${location.search}`) history.pushState(null, "", url);
     setRoute(next);
   }, []);
   useEffect(() => {
@@ -50,7 +50,7 @@ function Page(): JSX.Element {
     <>
       <header class="top">
         <Link to={HOME} navigate={navigate} class="name">
-          <img src="/icon.svg" alt="" width="20" height="20" /> tidings
+          <img src="./icon.svg" alt="" width="20" height="20" /> tidings
         </Link>
         <nav aria-label="Views">
           {VIEWS.map((view) => (

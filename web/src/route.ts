@@ -67,7 +67,7 @@ export function parseRoute(search: string): Route {
   };
 }
 
-/** Inverse of `parseRoute`: the path and query of a route. */
+/** Inverse of `parseRoute`: the URL of a route, relative to the page. */
 export function urlOf(route: Route): string {
   const query = new URLSearchParams();
   const add = (name: string, value: string) => value !== "" && query.append(name, value);
@@ -94,5 +94,5 @@ export function urlOf(route: Route): string {
     add("attempt", route.attempt);
   }
   const text = query.toString();
-  return text === "" ? "/" : `/?${text}`;
+  return text === "" ? "./" : `./?${text}`;
 }

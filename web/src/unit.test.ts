@@ -116,7 +116,7 @@ describe("filters and URLs", () => {
       { ...HOME, view: "state" as const, topic: "Service", entry: "default/web/1" },
       { ...HOME, view: "deliveries" as const, webhook: "ops" },
     ];
-    for (const route of routes) expect(parseRoute(urlOf(route).slice(1))).toEqual(route);
+    for (const route of routes) expect(parseRoute(urlOf(route).slice(2))).toEqual(route);
     expect(parseRoute("?view=nothing&event=x&span=9y")).toEqual(HOME);
   });
 });
@@ -176,7 +176,7 @@ describe("period of the chart", () => {
 });
 
 test("copied curl commands cannot contain shell syntax", () => {
-  vi.stubGlobal("location", { origin: "http://127.0.0.1:7480" });
+  vi.stubGlobal("location", { origin: "http://127.0.0.1:7480", pathname: "/" });
   const hostile = `'$(id)\`"/`;
   const commands = [
     curlOfEvent({ Index: 7, Id: hostile }, true),
