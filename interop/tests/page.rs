@@ -6,9 +6,13 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use tidings_interop::{Agent, AgentOptions, installed_program, path_from_env};
+use tidings_interop::{
+    Agent, AgentOptions, RunningProgram, installed_program, path_from_env, request, unused_address,
+    unused_ip,
+};
 
 /// The token of the agent that requires one.
 const TOKEN: &str = "4f6e20746f6b656e20666f722074657374";
@@ -128,6 +132,75 @@ fn browsers_let_permitted_origins_read_and_reconnect() -> Result<()> {
 #[test]
 fn typescript_package_works_in_a_browser() -> Result<()> {
     run_origin_tests("sdk", "")
+}
+
+#[test]
+fn web_page_works_behind_nginx_below_a_prefix() -> Result<()> {
+    let _turn = BROWSER.lock().unwrap_or_else(PoisonError::into_inner);
+    let agent = Agent::start_with(AgentOptions {
+        config: String::from(
+            "[http]\ntrusted_proxies = [\"127.0.0.1\"]\n[delivery]\nallow = [\"127.0.0.1\"]\n",
+        ),
+        token: Some(TOKEN.to_owned()),
+        ..AgentOptions::default()
+    })?;
+    let (folder, address, url) = (
+        tempfile::tempdir()?,
+        unused_address(unused_ip())?,
+        agent.url(),
+    );
+    let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
+        .map(|kind| format!("{kind}_temp_path {kind};"))
+        .concat();
+    let config = format!(
+        "daemon off; master_process off; pid nginx.pid; events {{}}
+         http {{ access_log off; {temporary} server {{ listen {address};
+           location /tidings/ {{ proxy_pass {url}/; }}
+           location /forwarded/ {{
+             proxy_pass {url}/;
+             proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;
+           }}
+         }} }}"
+    );
+    std::fs::write(folder.path().join("nginx.conf"), config)?;
+    let mut nginx = Command::new(installed_program("/usr/sbin/nginx")?);
+    nginx.args(["-e", "stderr", "-c", "nginx.conf", "-p"]);
+    let _nginx = RunningProgram::start(nginx.arg(folder.path()))?;
+    let began = Instant::now();
+    while request(address, "GET", "/tidings/v1/health/live", &[], b"").is_err() {
+        ensure!(
+            began.elapsed() < Duration::from_secs(60),
+            "nginx does not listen"
+        );
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    let output = run(node()?
+        .args(["--test", "browser/proxy.test.js"])
+        .env("TIDINGS_ADDR", &url)
+        .env("TIDINGS_TOKEN", TOKEN)
+        .env("TIDINGS_PROXY_ADDR", format!("http://{address}/tidings")))?;
+    assert_succeeded(&output);
+
+    // The audit log has the address that nginx saw, not the one that the client claims.
+    let mut curl = Command::new(installed_program("/usr/bin/curl")?);
+    curl.args([
+        "-s",
+        "--noproxy",
+        "*",
+        "--interface",
+        "127.0.0.9",
+        "-X",
+        "DELETE",
+    ])
+    .args(["-H", "X-Forwarded-For: 192.0.2.1"])
+    .arg(format!("http://{address}/forwarded/v1/policies/denied"));
+    assert_succeeded(&curl.output()?);
+    let audited = agent.get_json("/v1/history?topic=Audit:denied")?;
+    assert_eq!(
+        audited["Frames"][0]["Events"][0]["Payload"]["Address"],
+        "127.0.0.9"
+    );
+    Ok(())
 }
 
 #[test]

@@ -186,7 +186,7 @@ const REQUESTS: &[(&str, &str, &str, &str)] = &[
         "PUT",
         "/v1/issuers/i",
         JSON,
-        r#"{"Jwks":{"keys":[]},"Audience":"a","Grants":[{"Claims":{"sub":"x"},"Policies":["p"]}]}"#,
+        r#"{"Jwks":{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]},"Audience":"a","Grants":[{"Claims":{"sub":"x"},"Policies":["p"]}]}"#,
     ),
     ("PUT", "/v1/issuers/i", JSON, "{}"),
     ("GET", "/v1/issuers", "", ""),

@@ -130,6 +130,8 @@ pub(crate) fn api_config(config: &Config, token: Option<&TokenText>) -> ApiConfi
     // The configuration only contains valid origins.
     let origins = config.http.cors_origins.iter();
     api.http.cors_origins = origins.filter_map(|origin| origin.parse().ok()).collect();
+    let proxies = config.http.trusted_proxies.iter().map(String::as_str);
+    api.http.trusted_proxies = tidings_api::TrustedProxies::parse(proxies).unwrap_or_default();
     api.http.header_bytes_max = config.http.header_bytes_max;
     api.http.http2_streams_max = u32::try_from(config.http.http2_streams_max).unwrap_or(u32::MAX);
     api.stream.enabled = config.stream.enabled;

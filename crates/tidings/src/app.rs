@@ -162,6 +162,7 @@ async fn add(args: AddArgs, client: &Client) -> anyhow::Result<()> {
     let application = client.put_application(id, &change).await;
     let mut application =
         application.with_context(|| format!("cannot add or change application {id}"))?;
+    output::print_warning(&application);
     if let Some(secret) = &generated {
         application["Secret"] = json!(secret);
     }

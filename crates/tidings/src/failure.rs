@@ -1,5 +1,7 @@
 //! Prints errors: what failed, why, and what to do next.
 
+mod secrets;
+
 use std::error::Error;
 use std::fmt::Write as _;
 use std::io;
@@ -42,7 +44,7 @@ pub fn report(error: &anyhow::Error) -> ExitCode {
         // The reader of a pipe such as `| head` has closed it: this is no failure.
         return ExitCode::SUCCESS;
     }
-    eprint!("{}", text(error));
+    eprint!("{}", secrets::hide(&text(error)));
     let is_usage = error.chain().any(|cause| cause.is::<UsageError>());
     ExitCode::from(if is_usage { EXIT_USAGE } else { EXIT_FAILURE })
 }

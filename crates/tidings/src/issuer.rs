@@ -20,7 +20,8 @@ pub enum IssuerVerb {
 Examples:
   tidings issuer put nomad nomad.toml
 
-A job of Nomad with `identity { aud = [\"tidings\"] }` then needs no stored secret, with this nomad.toml:
+A job of Nomad with an identity that has `aud = [\"tidings\"]` and a `ttl` then needs no stored secret,
+with this nomad.toml:
   jwks_url = \"http://127.0.0.1:4646/.well-known/jwks.json\"
   audience = \"tidings\"
   [[grants]]
@@ -70,6 +71,7 @@ pub async fn run(verb: IssuerVerb, client: Client) -> anyhow::Result<ExitCode> {
         IssuerVerb::Put(PutArgs { name, file, output }) => {
             let stored = client.put_issuer(&name, &read_description(&file)?).await;
             let stored = stored.with_context(|| format!("cannot store the issuer {name}"))?;
+            output::print_warning(&stored);
             output::print_response(&stored, output, |_, _| {
                 format!("stored the issuer {}\n", printable(&name))
             })?;

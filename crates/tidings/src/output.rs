@@ -86,6 +86,13 @@ fn colors_wanted(variable: impl Fn(&str) -> Option<String>) -> bool {
     !no_color && !dumb
 }
 
+/// Prints the `Warning` of a response on standard error, if it has one.
+pub fn print_warning(response: &serde_json::Value) {
+    if let Some(warning) = response["Warning"].as_str() {
+        eprintln!("warning: {}", crate::printable::printable(warning));
+    }
+}
+
 /// Prints a response of the agent: as one line of JSON, or as the text that `render` returns.
 pub fn print_response<T: Serialize>(
     response: &T,

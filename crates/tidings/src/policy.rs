@@ -92,6 +92,7 @@ pub async fn run(verb: PolicyVerb, client: Client) -> anyhow::Result<ExitCode> {
             let name = &args.name;
             let stored = client.put_policy(name, &policy).await;
             let stored = stored.with_context(|| format!("cannot store the policy {name}"))?;
+            output::print_warning(&stored);
             output::print_response(&stored, args.output, |policy, _| render(policy))?;
         }
         PolicyVerb::Get(NameArgs { name, output }) => {
@@ -141,7 +142,7 @@ fn parse_rule(text: &str) -> anyhow::Result<Value> {
     };
     let (namespace, topic) = events.split_once(':').unwrap_or((events, "*"));
     let permissions: Vec<&str> = permissions.split(',').map(str::trim).collect();
-    Ok(json!({ "Namespace": namespace, "Topic": topic, "Permissions": permissions }))
+    Ok(json!({ "Namespace": namespace.trim(), "Topic": topic.trim(), "Permissions": permissions }))
 }
 
 fn render(policy: &Value) -> String {
@@ -209,7 +210,7 @@ mod tests {
 
     #[test]
     fn rules_name_a_namespace_and_optionally_a_topic() {
-        let rule = parse_rule("team-a:Deploy=read, publish").unwrap();
+        let rule = parse_rule("team-a: Deploy = read, publish").unwrap();
         let expected =
             json!({ "Namespace": "team-a", "Topic": "Deploy", "Permissions": ["read", "publish"] });
         assert_eq!(rule, expected);

@@ -107,9 +107,7 @@ async fn create(args: CreateArgs, client: &Client) -> anyhow::Result<()> {
     let request = json!({ "Name": args.name, "Policies": args.policies, "Ttl": args.ttl });
     let created = client.create_token(&request).await;
     let created = created.context("cannot create the token")?;
-    if let Some(warning) = created["Warning"].as_str() {
-        eprintln!("warning: {}", printable(warning));
-    }
+    output::print_warning(&created);
     output::print_response(&created, args.output, |created, _| {
         let secret = printable(text(created, "Secret")).into_owned();
         render(created) + &format!("Secret    {secret}\n")

@@ -5,6 +5,8 @@ use serde_json::Value;
 use thiserror::Error;
 use tidings_timeline::StateView;
 
+use crate::claims::has_claim;
+
 /// Prefix of the names of issuers' records. Stored in the timeline, so it must not change.
 pub const ISSUER_PREFIX: &str = "issuer/";
 /// Number of issuers.
@@ -40,8 +42,9 @@ pub struct Issuer {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", deny_unknown_fields)]
 pub struct IssuerGrant {
-    /// Claims that a token needs, each with its value or with the beginning of it and `*`.
-    #[serde(alias = "claims")]
+    /// Claims that a token needs, each with an exact value or a prefix that ends in `*`. The name of a nested claim is
+    /// a path with dots, or a JSON Pointer.
+    #[serde(alias = "claims", deserialize_with = "crate::claims::deserialize")]
     pub claims: BTreeMap<String, String>,
     /// The policies that it gets.
     #[serde(alias = "policies")]
@@ -57,6 +60,20 @@ pub enum IssuerError {
     /// The URL cannot be used.
     #[error("JwksUrl does not begin with http:// or https://")]
     Url,
+    /// There are CA certificates, but no connection that they could verify.
+    #[error("Ca only applies to a JwksUrl that begins with https://: remove it, or change the URL")]
+    UnusedCa,
+    /// The required claim `iss` is empty.
+    #[error("Issuer is empty: set it to the claim iss of the tokens, or remove it")]
+    EmptyIssuer,
+    /// A required claim can never match.
+    #[error(
+        "the claim {name:?} has no name, or its value has a * before its end: use an exact value, or a prefix that ends in *"
+    )]
+    Claim {
+        /// Name of the claim.
+        name: String,
+    },
     /// There is no audience.
     #[error(
         "the issuer needs an Audience, so that its tokens for other services give no access here"
@@ -85,8 +102,20 @@ impl Issuer {
         if !self.jwks_url.iter().all(is_http) {
             return Err(IssuerError::Url);
         }
+        let is_https = |url: &String| url.starts_with("https://");
+        if self.ca.is_some() && !self.jwks_url.iter().any(is_https) {
+            return Err(IssuerError::UnusedCa);
+        }
+        if self.issuer.as_deref() == Some("") {
+            return Err(IssuerError::EmptyIssuer);
+        }
         if self.audience.is_empty() {
             return Err(IssuerError::Audience);
+        }
+        for (name, value) in self.grants.iter().flat_map(|grant| &grant.claims) {
+            if name.is_empty() || value.strip_suffix('*').unwrap_or(value).contains('*') {
+                return Err(IssuerError::Claim { name: name.clone() });
+            }
         }
         let is_empty = |grant: &IssuerGrant| grant.claims.is_empty() || grant.policies.is_empty();
         match (1..=GRANTS_MAX).contains(&self.grants.len()) && !self.grants.iter().any(is_empty) {
@@ -97,7 +126,7 @@ impl Issuer {
 
     /// The policies of a token with these claims.
     pub fn policies(&self, claims: &Value) -> Vec<String> {
-        let has = |(name, wanted): (&String, &String)| has_claim(&claims[name], wanted);
+        let has = |(name, wanted): (&String, &String)| has_claim(claims, name, wanted);
         let granted = self
             .grants
             .iter()
@@ -106,20 +135,6 @@ impl Issuer {
         policies.sort();
         policies.dedup();
         policies
-    }
-}
-
-/// Whether a claim has the value, or, if it is a list, one of its items.
-fn has_claim(claim: &Value, wanted: &str) -> bool {
-    let is_wanted = |text: &str| match wanted.strip_suffix('*') {
-        Some(beginning) => text.starts_with(beginning),
-        None => text == wanted,
-    };
-    match claim {
-        Value::String(text) => is_wanted(text),
-        Value::Bool(_) | Value::Number(_) => is_wanted(&claim.to_string()),
-        Value::Array(items) => items.iter().any(|item| has_claim(item, wanted)),
-        Value::Null | Value::Object(_) => false,
     }
 }
 
@@ -177,5 +192,13 @@ mod tests {
         );
         assert_eq!(with(json!({ "Audience": "" })), Err(IssuerError::Audience));
         assert_eq!(with(json!({ "Grants": [] })), Err(IssuerError::Grants));
+        assert_eq!(with(json!({ "Ca": "…" })), Err(IssuerError::UnusedCa));
+        assert_eq!(with(json!({ "Issuer": "" })), Err(IssuerError::EmptyIssuer));
+        let grant = json!({ "Claims": { "sub": "repo:*:main" }, "Policies": ["p"] });
+        let name = String::from("sub");
+        assert_eq!(
+            with(json!({ "Grants": [grant] })),
+            Err(IssuerError::Claim { name })
+        );
     }
 }

@@ -8,6 +8,7 @@
 //!
 //! Tokens and policies are records of the timeline, so all servers know them. Nothing here does I/O or reads a clock.
 
+mod claims;
 mod grants;
 mod issuer;
 mod policy;

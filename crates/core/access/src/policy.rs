@@ -133,6 +133,32 @@ pub enum PolicyError {
         /// The text.
         text: String,
     },
+    /// No event can have the topic.
+    #[error(
+        "no event can have the topic {topic:?} of rule {rule}: use a topic without ':', or * for all, and put the beginning of keys into KeyPrefix"
+    )]
+    Topic {
+        /// Position of the rule, from 1 on.
+        rule: usize,
+        /// The topic.
+        topic: String,
+    },
+    /// A text has a character that no event can have.
+    #[error("{text:?} in rule {rule} has a control character, which no event can have: remove it")]
+    ControlCharacter {
+        /// Position of the rule, from 1 on.
+        rule: usize,
+        /// The text.
+        text: String,
+    },
+    /// A key prefix is written like a pattern.
+    #[error(
+        "the KeyPrefix of rule {rule} ends in *, so only keys with that character would match: remove the *"
+    )]
+    KeyPattern {
+        /// Position of the rule, from 1 on.
+        rule: usize,
+    },
     /// A rule permits nothing.
     #[error("rule {rule} has no permissions: use read, publish, write or deny")]
     NoPermission {
@@ -163,6 +189,17 @@ impl Rule {
             if bytes > NAME_BYTES_MAX {
                 return Err(PolicyError::TooLong { rule, bytes });
             }
+            if text.contains(|character: char| character.is_ascii_control()) {
+                let text = text.clone();
+                return Err(PolicyError::ControlCharacter { rule, text });
+            }
+        }
+        if self.topic.is_empty() || self.topic.contains(':') {
+            let topic = self.topic.clone();
+            return Err(PolicyError::Topic { rule, topic });
+        }
+        if self.key_prefix.ends_with('*') {
+            return Err(PolicyError::KeyPattern { rule });
         }
         // A key may contain a `*`.
         for text in [&self.namespace, &self.topic] {

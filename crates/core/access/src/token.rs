@@ -51,6 +51,9 @@ pub enum TokenError {
     /// There is no such token, or it was revoked.
     #[error("there is no such token, or it was revoked")]
     Unknown,
+    /// The token exists, but has another secret.
+    #[error("the secret is not that of the token")]
+    WrongSecret,
     /// The token has expired.
     #[error("the token has expired")]
     Expired,
@@ -125,7 +128,7 @@ impl Token {
     pub fn check(&self, secret: &[u8], now: Timestamp) -> Result<(), TokenError> {
         let hash: [u8; 32] = Sha256::digest(secret).into();
         if !bool::from(hash.ct_eq(&self.hash)) {
-            return Err(TokenError::Unknown);
+            return Err(TokenError::WrongSecret);
         }
         match self.has_expired(now) {
             true => Err(TokenError::Expired),
@@ -196,7 +199,10 @@ mod tests {
         let now = Timestamp::from_unix_micros(9);
         assert_eq!(token.check(secret.as_bytes(), now), Ok(()));
         let other = secret.replace("07", "08");
-        assert_eq!(token.check(other.as_bytes(), now), Err(TokenError::Unknown));
+        assert_eq!(
+            token.check(other.as_bytes(), now),
+            Err(TokenError::WrongSecret)
+        );
         for text in ["", "tidings_", &secret[1..], &secret[..secret.len() - 1]] {
             assert_eq!(Token::accessor_of(text.as_bytes()), None, "{text}");
         }

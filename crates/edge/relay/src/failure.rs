@@ -47,7 +47,8 @@ pub(crate) fn upstream_failure(error: ClientError, is_read: bool) -> UpstreamFai
         message,
         retry_after,
     } = last
-        && !last.is_transient()
+        // The servers work, but none of them can check the token of a client.
+        && (!last.is_transient() || code == "issuer_unavailable")
     {
         return UpstreamFailure::Rejected {
             status: StatusCode::from_u16(*status).unwrap_or(StatusCode::BAD_GATEWAY),

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use ulid::Ulid;
 
 use crate::audit_log::AuditLog;
-use crate::auth::{Authorizer, DenialCheck};
+use crate::auth::{Authorizer, DenialCheck, RefusalLog};
 use crate::backend::Backend;
 use crate::caller::Caller;
 use crate::callers::Callers;
@@ -103,6 +103,7 @@ pub(crate) struct App {
     pub(crate) denial_check: DenialCheck,
     pub(crate) callers: Callers,
     pub(crate) jwt_callers: JwtCallers,
+    pub(crate) refusal_log: RefusalLog,
     pub(crate) relay_callers: RelayCallers,
     pub(crate) relay_applications: RelayApplications,
     pub(crate) audit_log: AuditLog,
@@ -125,6 +126,7 @@ impl App {
             denial_check: DenialCheck::default(),
             callers: Callers::default(),
             jwt_callers: JwtCallers::default(),
+            refusal_log: RefusalLog::default(),
             relay_callers: RelayCallers::new(config.http.token.is_some()),
             relay_applications: RelayApplications::default(),
             audit_log: AuditLog::default(),

@@ -23,7 +23,7 @@ use crate::backend::Backend;
 use crate::caller::Identity;
 use crate::error::ApiError;
 use crate::freshness::read_latest_state;
-use crate::policies::check_policies;
+use crate::policies::{check_policies, warn_if_unguarded};
 use crate::propose::change_record;
 use crate::query_parameters::QueryParameters;
 use crate::request_body::read_body;
@@ -278,6 +278,11 @@ pub(crate) async fn put(
             secret.len()
         )));
     }
+    if change.role.is_some() && change.policies.is_none() && !old_policies.is_empty() {
+        return Err(invalid(String::from(
+            "the application has policies, which apply instead of a role: also send \"Policies\":[] to remove them",
+        )));
+    }
     let role = change.role.or(old_role).unwrap_or_default();
     let policies = change.policies.unwrap_or(old_policies);
     check_policies(&view, &policies)?;
@@ -289,7 +294,8 @@ pub(crate) async fn put(
     let record = record.map_err(|error| ApiError::internal(error.to_string()))?;
     write(&app, &id, Some(&record)).await?;
     info!(application = id, ?role, "added or changed an application");
-    let description = json!({ "Id": id, "Role": role, "Policies": policies });
+    let mut description = json!({ "Id": id, "Role": role, "Policies": policies });
+    warn_if_unguarded(&app, &mut description);
     let mut response = json_response(&description);
     response.extensions_mut().insert(AuditDetails {
         target: None,

@@ -136,9 +136,13 @@ fn address_of(request: &Request) -> Option<IpAddr> {
 fn target(pattern: &str, path: &str) -> String {
     let variable = pattern.split('/').zip(path.split('/'));
     let variable = variable.filter(|(pattern, _)| pattern.starts_with('{'));
-    let names = variable.map(|(_, name)| {
+    let names = variable.map(|(pattern, name)| {
         match name.contains("%3A") || name.contains("%3a") || name.contains(':') {
             true => "(a URL)",
+            // It may be the token's secret, given by mistake.
+            false if pattern == "{accessor}" && name.parse::<ulid::Ulid>().is_err() => {
+                "(no accessor ID)"
+            }
             false => name,
         }
     });

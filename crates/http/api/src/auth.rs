@@ -1,5 +1,7 @@
 mod app_token;
 mod denial_check;
+mod own_page;
+mod refusal_log;
 mod revocation;
 
 use std::net::IpAddr;
@@ -14,6 +16,8 @@ use crate::error::ApiError;
 use crate::token::Token;
 pub(crate) use app_token::{AppRejection, AppToken};
 pub(crate) use denial_check::{DenialCheck, check_has_state, depends_on_state};
+use own_page::{is_proxied_page, is_same_origin};
+pub(crate) use refusal_log::RefusalLog;
 pub(crate) use revocation::until_revoked;
 
 /// The header that clients of Nomad use for their token.
@@ -143,7 +147,16 @@ impl From<Denied> for ApiError {
             ),
             // The client may know the reason, because it has the application's secret.
             Denied::Application(rejection) => forbidden("application_refused", rejection.message()),
-            _ => ApiError::permission_denied(),
+            Denied::CrossSite => ApiError::permission_denied_with(
+                "a page of another site sent the request; if it is your own page behind a reverse proxy, let the proxy pass the Host header with its port",
+            ),
+            Denied::NoToken => ApiError::permission_denied().because(
+                "the request has no token: send one as Authorization: Bearer or X-Nomad-Token",
+            ),
+            Denied::WrongToken => ApiError::permission_denied().because(
+                "no application has signed the token: it is unknown, or has another secret",
+            ),
+            Denied::Undeclared => ApiError::permission_denied(),
         }
     }
 }
@@ -181,9 +194,8 @@ impl Authorizer {
         // permits it. But they do open WebSockets and send forms across sites.
         let is_read = matches!(parts.method, Method::GET | Method::HEAD);
         let is_hidden = is_read && action != Action::ReadEventsSocket;
-        let may_read = || is_read && allowed_origin(&self.cors_origins, &parts.headers).is_some();
-        if !is_hidden && is_cross_site(parts) && !may_read() {
-            return Err(Denied::CrossSite);
+        if !is_hidden && is_cross_site(parts) {
+            self.check_other_origin(parts, is_read)?;
         }
         let Some(token) = &self.token else {
             // A page can resolve its own name to this machine (DNS rebinding). Only the host name
@@ -207,6 +219,30 @@ impl Authorizer {
         tokens.is_some_and(|(own, presented)| own.matches(presented.as_bytes()))
     }
 
+    /// Checks a request whose `Origin` differs from its `Host`. A reverse proxy can cause that for the agent's own page.
+    fn check_other_origin(&self, parts: &Parts, is_read: bool) -> Result<(), Denied> {
+        let headers = &parts.headers;
+        if is_same_origin(headers) {
+            return Ok(());
+        }
+        // These origins pass preflight requests, so their headers prove nothing.
+        if allowed_origin(&self.cors_origins, headers).is_some() {
+            return is_read.then_some(()).ok_or(Denied::CrossSite);
+        }
+        if !is_proxied_page(headers, presented_token(headers).is_some()) {
+            return Err(Denied::CrossSite);
+        }
+        // The proxy has replaced the name by which DNS rebinding would be detected.
+        let origin = headers.get(header::ORIGIN).and_then(|it| it.to_str().ok());
+        let host = origin
+            .and_then(|it| it.split_once("://"))
+            .map(|(_, it)| without_port(it));
+        match self.requires_token() || host.is_some_and(|host| self.is_own_name(host)) {
+            true => Ok(()),
+            false => Err(Denied::ForeignHost),
+        }
+    }
+
     fn is_own_name(&self, host: &str) -> bool {
         host.eq_ignore_ascii_case("localhost")
             || host.parse::<IpAddr>().is_ok()
@@ -224,10 +260,14 @@ fn host_of(parts: &Parts) -> Option<&str> {
         Some(host) => host.to_str().unwrap_or("?"),
         None => parts.uri.authority()?.as_str(),
     };
-    if let Some(rest) = authority.strip_prefix('[') {
-        return Some(rest.split(']').next().unwrap_or_default());
+    Some(without_port(authority))
+}
+
+fn without_port(authority: &str) -> &str {
+    match authority.strip_prefix('[') {
+        Some(rest) => rest.split(']').next().unwrap_or_default(),
+        None => authority.split(':').next().unwrap_or_default(),
     }
-    Some(authority.split(':').next().unwrap_or_default())
 }
 
 /// The token in `X-Nomad-Token`, or else in `Authorization: Bearer`.

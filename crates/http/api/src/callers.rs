@@ -18,6 +18,7 @@ use crate::app::App;
 use crate::applications::{self, Application};
 use crate::backend::Backend;
 use crate::caller::Identity;
+use crate::error::ApiError;
 use crate::timeline::Timeline;
 
 /// How often callers with open requests are checked.
@@ -161,16 +162,22 @@ impl Callers {
 }
 
 /// Finds the owner of a bearer token on a server: one of its own tokens, or one of another issuer.
+///
+/// # Errors
+/// 403 with the reason if the token gives no access, and 503 if it cannot be checked.
 pub(crate) async fn identify(
     app: &App,
     timeline: &dyn Timeline,
     presented: &[u8],
-) -> Option<Arc<Identity>> {
-    let (view, now) = (timeline.state(), Timestamp::from(SystemTime::now()));
-    match Token::accessor_of(presented) {
-        Some(_) => app.callers.of_token(&view, presented, now).ok(),
-        None => app.jwt_callers.find(&view, presented, now).await,
-    }
+) -> Result<Arc<Identity>, ApiError> {
+    let now = Timestamp::from(SystemTime::now());
+    let Some(accessor) = Token::accessor_of(presented) else {
+        return app.jwt_callers.find(timeline, presented, now).await;
+    };
+    let found = app.callers.of_token(&timeline.state(), presented, now);
+    found.map_err(|error| {
+        ApiError::permission_denied().because(format!("token {accessor}: {error}"))
+    })
 }
 
 /// Ends the requests of callers that may no longer have them, until the server stops.
@@ -188,7 +195,7 @@ pub(crate) async fn revoke_outdated_callers(app: Arc<App>) {
                 let now = Timestamp::from(SystemTime::now());
                 let view = timeline.state();
                 app.callers.revoke_outdated(&view, now);
-                app.jwt_callers.revoke_outdated(&view, now);
+                app.jwt_callers.revoke_outdated(&**timeline, now);
             }
             Backend::Relay(upstream) => {
                 app.relay_callers.revoke_expired();

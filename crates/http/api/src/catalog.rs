@@ -72,6 +72,19 @@ pub(crate) async fn put(
     let body = read_body(&app, request.into_body(), app.config.publish.body_bytes).await?;
     let given: RegisteredType = serde_json::from_slice(&body)
         .map_err(|error| ApiError::bad_request("type_invalid", error.to_string()))?;
+    for (field, in_body, in_path) in [
+        ("Topic", &given.topic, &topic),
+        ("Type", &given.r#type, &r#type),
+    ] {
+        if !in_body.is_empty() && in_body != in_path {
+            return Err(ApiError::bad_request(
+                "type_invalid",
+                format!(
+                    "{field} in the body differs from the path: correct one of them, or remove the field"
+                ),
+            ));
+        }
+    }
     // An event must be able to have this topic and type.
     let event = OwnedNewEvent::new(&*topic, &*r#type);
     let event =

@@ -4,6 +4,7 @@ use tidings_delivery::DeliveryPolicy;
 use tidings_event::Limits;
 
 use crate::cors::Origin;
+use crate::peer_address::TrustedProxies;
 use crate::token::Token;
 
 /// Configuration of the HTTP API, including all its limits.
@@ -84,6 +85,8 @@ pub struct HttpConfig {
     pub host_names: Vec<String>,
     /// Origins whose pages may read in a browser (CORS). Default none.
     pub cors_origins: Vec<Origin>,
+    /// Reverse proxies whose `X-Forwarded-For` counts for limits, logs and the audit log. Default none.
+    pub trusted_proxies: TrustedProxies,
     /// Size of a query string. Default 16 KiB.
     pub query_bytes_max: usize,
 }
@@ -129,6 +132,7 @@ impl Default for HttpConfig {
             http2_streams_max: 16,
             host_names: Vec::new(),
             cors_origins: Vec::new(),
+            trusted_proxies: TrustedProxies::default(),
             query_bytes_max: 16 << 10,
         }
     }

@@ -29,7 +29,10 @@ pub(crate) struct ApiError {
     pub(crate) message: String,
     /// How long the client should wait before it tries again. Only for temporary errors.
     pub(crate) retry_after: Option<Duration>,
-    details: Map<String, Value>,
+    /// Why a credential was refused, if the client must not know it. Only the log has it.
+    reason: Option<Box<str>>,
+    /// Boxed, so that results stay small.
+    details: Box<Map<String, Value>>,
 }
 
 impl ApiError {
@@ -43,7 +46,8 @@ impl ApiError {
             code: code.into(),
             message: message.into(),
             retry_after: None,
-            details: Map::new(),
+            reason: None,
+            details: Box::default(),
         }
     }
 
@@ -113,6 +117,28 @@ impl ApiError {
         )
     }
 
+    /// The caller may not do this, and may know why.
+    pub(crate) fn permission_denied_with(reason: &str) -> ApiError {
+        let message = format!("Permission denied: {reason}");
+        ApiError::new(StatusCode::FORBIDDEN, "permission_denied", message)
+    }
+
+    /// Adds the reason for the log. It must not contain a secret.
+    pub(crate) fn because(mut self, reason: impl Into<Box<str>>) -> ApiError {
+        self.reason = Some(reason.into());
+        self
+    }
+
+    /// What the log says about the error.
+    pub(crate) fn reason(&self) -> &str {
+        self.reason.as_deref().unwrap_or(&self.message)
+    }
+
+    /// Whether a credential was checked and refused, rather than not checked.
+    pub(crate) fn is_denial(&self) -> bool {
+        self.status == StatusCode::FORBIDDEN
+    }
+
     /// The body, or one line of it, takes too long to arrive.
     pub(crate) fn body_timeout(message: String) -> ApiError {
         ApiError::new(StatusCode::REQUEST_TIMEOUT, "body_timeout", message)
@@ -164,7 +190,7 @@ impl ApiError {
         let mut error = Map::new();
         error.insert(String::from("Code"), json!(self.code));
         error.insert(String::from("Message"), json!(self.message));
-        error.extend(self.details.clone());
+        error.extend(Map::clone(&self.details));
         json!({ "Error": error })
     }
 }

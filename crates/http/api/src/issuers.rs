@@ -1,21 +1,27 @@
 //! `/v1/issuers`: systems whose JSON Web Tokens give access.
 
+use std::time::Duration;
+
 use axum::extract::{Path, Request};
 use axum::response::Response;
 use http::StatusCode;
 use serde_json::{Value, json};
 use tidings_access::{ISSUER_PREFIX, ISSUERS_MAX, Issuer};
+use tokio::time::timeout;
 use tracing::info;
 
 use crate::app::ServerApp;
 use crate::error::ApiError;
 use crate::freshness::read_latest_state;
-use crate::policies::check_policies;
+use crate::jwt_callers::{KeySet, KeysError, SUPPORTED_KEYS, read_keys};
+use crate::policies::{check_policies, warn_if_unguarded};
 use crate::propose::change_record;
 use crate::request_body::read_body;
 use crate::response::json_response;
 
 const NAME_BYTES_MAX: usize = 64;
+/// How long a request to store an issuer waits for its keys.
+const KEYS_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// `GET /v1/issuers`.
 pub(crate) async fn list(app: ServerApp) -> Result<Response, ApiError> {
@@ -63,12 +69,50 @@ pub(crate) async fn put(
             "there are {ISSUERS_MAX} issuers, which is the maximum: delete one first"
         )));
     }
+    let warning = check_keys(&issuer).await.map_err(invalid)?;
     let record =
         serde_json::to_vec(&issuer).map_err(|error| ApiError::internal(error.to_string()))?;
     let record_name = format!("{ISSUER_PREFIX}{name}");
     change_record(&app, &record_name, Some(&record), "issuer_invalid").await?;
     info!(issuer = name, "added or changed an issuer of tokens");
-    Ok(json_response(&describe(&name, &issuer)))
+    let mut description = describe(&name, &issuer);
+    warn_if_unguarded(&app, &mut description);
+    if let Some(reason) = warning {
+        description["Warning"] = format!(
+            "cannot read the issuer's public keys now ({reason}): its tokens get 503 until that succeeds"
+        )
+        .into();
+    }
+    Ok(json_response(&description))
+}
+
+/// Checks that the issuer has keys that can verify tokens. Returns the reason if they are unavailable for now, which
+/// does not make the issuer invalid: it may start later than tidings.
+async fn check_keys(issuer: &Issuer) -> Result<Option<String>, String> {
+    if let Some(set) = &issuer.jwks {
+        // The private part of RSA and elliptic keys, and a symmetric key (RFC 7518 §6).
+        let is_secret = |key: &Value| key.get("d").is_some() || key.get("k").is_some();
+        if set["keys"].as_array().into_iter().flatten().any(is_secret) {
+            return Err(String::from(
+                "Jwks contains a private or symmetric key: store public keys only",
+            ));
+        }
+        return match KeySet::parse(set).is_some_and(|keys| !keys.is_empty()) {
+            true => Ok(None),
+            false => Err(format!(
+                "Jwks has no usable key: use {{\"keys\":[…]}} with {SUPPORTED_KEYS}"
+            )),
+        };
+    }
+    match timeout(KEYS_WAIT_MAX, read_keys(issuer)).await {
+        Ok(Ok(keys)) => Ok((keys.is_empty()).then(|| format!("JwksUrl has no {SUPPORTED_KEYS}"))),
+        Ok(Err(KeysError::Invalid(reason))) => Err(reason),
+        Ok(Err(KeysError::Unavailable(reason))) => Ok(Some(reason)),
+        Err(_) => Ok(Some(format!(
+            "no response within {} s",
+            KEYS_WAIT_MAX.as_secs()
+        ))),
+    }
 }
 
 /// `DELETE /v1/issuers/{name}`.
@@ -92,5 +136,11 @@ fn no_issuer(name: &str) -> ApiError {
 fn describe(name: &str, issuer: &Issuer) -> Value {
     let mut description = json!(issuer);
     description["Name"] = name.into();
+    if let Some(Ok(mut url)) = issuer.jwks_url.as_deref().map(reqwest::Url::parse)
+        && url.password().is_some()
+        && url.set_password(Some("***")).is_ok()
+    {
+        description["JwksUrl"] = url.as_str().into();
+    }
     description
 }

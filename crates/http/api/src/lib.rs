@@ -116,6 +116,7 @@ pub use openapi::openapi;
 pub use payload_validation::{
     INVALID_PAYLOAD_CODE, payload_validators, refresh_payload_validators,
 };
+pub use peer_address::TrustedProxies;
 pub use pool::{FireFailure, Pool, PoolEvent, PoolMember, RecordEvent};
 pub use server::ApiServer;
 pub use status_source::{Metric, MetricFamily, StatusSource};

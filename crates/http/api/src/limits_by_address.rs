@@ -154,7 +154,11 @@ impl LimitsByAddress {
     ) -> Result<ClientSlot, ApiError> {
         let client = Caller::Address(peer.limited());
         let share = config.connections_per_address_max;
-        let max = share.of(config.connections_max, client.is_loopback());
+        // A trusted proxy has the connections of all its clients, whose requests are counted instead.
+        let max = match config.trusted_proxies.contains(peer) {
+            true => usize::MAX,
+            false => share.of(config.connections_max, client.is_loopback()),
+        };
         self.open(&CONNECTIONS, client, max)
     }
 

@@ -1,7 +1,12 @@
+mod trusted_proxies;
+
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
-/// The address from which a request came: that of the client, or of the last proxy before this server. Every request
-/// has it as an extension.
+pub use trusted_proxies::TrustedProxies;
+pub(crate) use trusted_proxies::identify_client;
+
+/// The address from which a request came: that of the client, or of the last proxy before this server that is not
+/// trusted. Every request has it as an extension.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PeerAddress(pub(crate) IpAddr);
 

@@ -5,12 +5,12 @@ use axum::response::Response;
 use http::StatusCode;
 use serde_json::{Value, json};
 use tidings_access::{
-    POLICIES_MAX, POLICY_PREFIX, Policy, find_policy, is_built_in, policy_record,
+    POLICIES_MAX, POLICY_PREFIX, Policy, Rights, find_policy, is_built_in, policy_record,
 };
 use tidings_timeline::StateView;
 use tracing::info;
 
-use crate::app::ServerApp;
+use crate::app::{App, ServerApp};
 use crate::error::ApiError;
 use crate::freshness::read_latest_state;
 use crate::propose::change_record;
@@ -61,6 +61,11 @@ pub(crate) async fn put(
     let policy: Policy =
         serde_json::from_slice(&body).map_err(|error| invalid(error.to_string()))?;
     policy.check().map_err(|error| invalid(error.to_string()))?;
+    if policy.rights == Rights::default() && !has_rules_field(&body) {
+        return Err(invalid(String::from(
+            "the policy is empty: add rules or rights; to remove all permissions on purpose, set rules to []",
+        )));
+    }
     let view = read_latest_state(&app).await?;
     let is_new = view.record(&policy_record(&name)).is_none();
     if is_new && view.record_kind(POLICY_PREFIX).count >= POLICIES_MAX {
@@ -72,7 +77,24 @@ pub(crate) async fn put(
         serde_json::to_vec(&policy).map_err(|error| ApiError::internal(error.to_string()))?;
     change_record(&app, &policy_record(&name), Some(&record), "policy_invalid").await?;
     info!(policy = name, "added or changed a policy");
-    Ok(json_response(&describe(&name, &policy)))
+    let mut description = describe(&name, &policy);
+    warn_if_unguarded(&app, &mut description);
+    Ok(json_response(&description))
+}
+
+/// Whether a policy names its rules, even if there are none. An empty file does not.
+fn has_rules_field(body: &[u8]) -> bool {
+    let policy: Value = serde_json::from_slice(body).unwrap_or_default();
+    policy["Rules"].is_array() || policy["rules"].is_array()
+}
+
+/// Adds a warning to the response if what was stored has no effect yet, because this server checks no tokens.
+pub(crate) fn warn_if_unguarded(app: &App, response: &mut Value) {
+    if !app.authorizer.requires_token() {
+        response["Warning"] =
+            "this server permits everything without a token: set http.token_file to limit access"
+                .into();
+    }
 }
 
 /// `DELETE /v1/policies/{name}`.

@@ -1,3 +1,5 @@
+mod gzip;
+
 use std::ops::Deref;
 
 use axum::body::{Body, Bytes};
@@ -9,6 +11,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::app::App;
 use crate::error::ApiError;
 use crate::metrics::BufferedBytes;
+pub(crate) use gzip::{decode_error, with_decoded_body};
 
 /// The complete body of a request. Its bytes count towards `buffered_bytes` until it is dropped.
 pub(crate) struct RequestBody {

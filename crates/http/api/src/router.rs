@@ -1,4 +1,5 @@
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use axum::Router;
 use axum::body::Body;
@@ -25,8 +26,10 @@ use crate::callers::identify;
 use crate::cors;
 use crate::error::ApiError;
 use crate::forward::{forward, forward_streaming};
+use crate::jwt_callers::explain_refusal;
 use crate::limits_by_address::{Caller as LimitedCaller, LimitsByAddress};
 use crate::peer_address::PeerAddress;
+use crate::request_body::with_decoded_body;
 use crate::routes::{NOMAD_STREAM_PATH, Route, SNAPSHOT_PATH, needs_server, table};
 use crate::stream::{self, DisguisedStatus};
 use crate::upstream::Upstream;
@@ -75,7 +78,7 @@ async fn handle(
     let path = path.as_ref().map_or("", MatchedPath::as_str);
     let mut response = match cors::preflight(origin, request.method(), request.headers()) {
         Some(response) => response,
-        None => gate.respond(path, request, next).await,
+        None => with_decoded_body(app, request, |request| gate.respond(path, request, next)).await,
     };
     cors::add_headers(origins, origin, response.headers_mut());
     let disguised = response.extensions().get::<DisguisedStatus>();
@@ -249,8 +252,13 @@ impl Gate {
                 self.app.metrics.requests_denied.increment();
                 debug!(code = %error.code, accessor, path, "denied a request");
                 let peer = parts.extensions.get::<PeerAddress>();
+                if presented_token(&parts.headers).is_some()
+                    || parts.headers.contains_key(header::AUTHORIZATION)
+                {
+                    (self.app.refusal_log).record(peer.copied(), &accessor, &error);
+                }
                 if accessor.is_empty()
-                    && error.status == StatusCode::FORBIDDEN
+                    && error.is_denial()
                     && presented_token(&parts.headers).is_some()
                     && let Some(peer) = peer
                 {
@@ -351,11 +359,11 @@ impl Gate {
     /// Finds the owner of a bearer token.
     async fn identify(&self, presented: &[u8]) -> Result<Arc<Identity>, ApiError> {
         match &self.app.backend {
-            Backend::Server(timeline) => {
-                let found = identify(&self.app, &**timeline, presented).await;
-                found.ok_or_else(ApiError::permission_denied)
+            Backend::Server(timeline) => identify(&self.app, &**timeline, presented).await,
+            Backend::Relay(upstream) => {
+                let found = self.app.relay_callers.find(upstream, presented).await;
+                found.map_err(|error| explain_refusal(error, presented, SystemTime::now().into()))
             }
-            Backend::Relay(upstream) => self.app.relay_callers.find(upstream, presented).await,
         }
     }
 
@@ -366,17 +374,15 @@ impl Gate {
         action: Option<Action>,
         parts: &Parts,
     ) -> Result<Option<Arc<Identity>>, ApiError> {
-        let Backend::Relay(upstream) = &self.app.backend else {
-            return Ok(None);
-        };
-        let applies = !self.app.authorizer.requires_token()
+        let applies = matches!(self.app.backend, Backend::Relay(_))
+            && !self.app.authorizer.requires_token()
             && !matches!(action, Some(Action::ReadHealth | Action::ReadPage));
         let presented = presented_token(&parts.headers);
         let Some(presented) = presented.filter(|it| applies && Token::accessor_of(it).is_some())
         else {
             return Ok(None);
         };
-        match self.app.relay_callers.find(upstream, presented).await {
+        match self.identify(presented).await {
             Err(error) if error.status == StatusCode::FORBIDDEN => Err(error),
             found => Ok(found.ok()),
         }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
+use axum::middleware::from_fn_with_state;
 use axum::response::Response;
 use axum::routing::future::RouteFuture;
 use futures_util::FutureExt as _;
@@ -33,7 +34,7 @@ use crate::config::{ApiConfig, HttpConfig};
 use crate::connection::{Connection, ConnectionSlot, Socket};
 use crate::endless_response::{self, Endless, Handover};
 use crate::error::ApiError;
-use crate::peer_address::PeerAddress;
+use crate::peer_address::{PeerAddress, identify_client};
 use crate::router::{reject_connection, router};
 use crate::stalled_streams::{StallGuard, until_closed};
 
@@ -77,7 +78,10 @@ impl ApiServer {
         shared: &ApiShared,
     ) -> ApiServer {
         let app = Arc::new(App::new(backend.into(), config, shared));
-        let router = router(&app);
+        let mut router = router(&app);
+        if !app.config.http.trusted_proxies.is_empty() {
+            router = router.layer(from_fn_with_state(Arc::clone(&app), identify_client));
+        }
         ApiServer {
             app,
             router,
@@ -296,7 +300,10 @@ async fn open(
                 // Otherwise, the client only checked whether the port is open.
                 if error.kind() != io::ErrorKind::UnexpectedEof {
                     app.metrics.tls_failures.increment();
-                    info!(%peer, %error, "a TLS handshake failed");
+                    let reason = error.to_string();
+                    if let Some(omitted) = app.refusal_log.admit(Some(peer.into()), &reason) {
+                        info!(%peer, %error, omitted, "a TLS handshake failed");
+                    }
                 }
             })?
         }

@@ -23,7 +23,7 @@ use crate::caller::{Caller, Identity};
 use crate::callers::identify;
 use crate::error::ApiError;
 use crate::freshness::read_latest_state;
-use crate::policies::check_policies;
+use crate::policies::{check_policies, warn_if_unguarded};
 use crate::propose::change_record;
 use crate::query_parameters::QueryParameters;
 use crate::request_body::read_body;
@@ -167,11 +167,7 @@ pub(crate) async fn create(app: ServerApp, request: Request) -> Result<Response,
         }),
     };
     description["Secret"] = created.secret.as_str().into();
-    if !app.authorizer.requires_token() {
-        description["Warning"] =
-            "this server permits everything without a token: set http.token_file to limit access"
-                .into();
-    }
+    warn_if_unguarded(&app, &mut description);
     let mut response = json_response(&description);
     response.extensions_mut().insert(audited);
     Ok(response)
@@ -197,17 +193,21 @@ pub(crate) async fn check(app: ServerApp, request: Request) -> Result<Response, 
         let unlimited = CheckedCaller::from(&Identity::unlimited());
         return Ok(json_response(&json!(unlimited)));
     }
+    let relay = request.extensions().get().copied();
     let presented = read_body(&app, request.into_body(), CHECKED_BYTES_MAX).await?;
     let version = app.state().records_version();
     let mut identity = identify(&app, &*app.timeline, &presented).await;
-    if identity.is_none()
+    if identity.as_ref().is_err_and(ApiError::is_denial)
         && depends_on_state(&presented)
         && (app.denial_check.is_outdated(&*app.timeline, version)).await?
     {
         identity = identify(&app, &*app.timeline, &presented).await;
     }
-    let checked = identity.as_deref().map(CheckedCaller::from);
-    Ok(json_response(&json!(checked)))
+    match identity.inspect_err(|error| app.refusal_log.record(relay, "", error)) {
+        Ok(identity) => Ok(json_response(&json!(CheckedCaller::from(&*identity)))),
+        Err(error) if error.is_denial() => Ok(json_response(&Value::Null)),
+        Err(error) => Err(error),
+    }
 }
 
 fn expiry(now: Timestamp, ttl: &str) -> Result<Timestamp, ApiError> {
@@ -229,6 +229,14 @@ fn find(view: &StateView, accessor: &str) -> Result<Token, ApiError> {
 }
 
 fn no_token(accessor: &str) -> ApiError {
+    // Any other text may be a secret, given by mistake.
+    if accessor.parse::<Ulid>().is_err() {
+        return ApiError::new(
+            StatusCode::NOT_FOUND,
+            "no_token",
+            "this is not an accessor ID, which has 26 characters and is no secret: tidings token list shows all",
+        );
+    }
     ApiError::new(
         StatusCode::NOT_FOUND,
         "no_token",

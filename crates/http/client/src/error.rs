@@ -68,9 +68,10 @@ const HTTPS_REQUIRED: &str = "https_required";
 /// Codes of temporary failures: the agent is overloaded, stopping or out of space, has no leader or no server, does
 /// not know the outcome, has ended a request whose token changed, or uses TLS while others may not do so yet. Publishing can be retried after any of them, since events have ids: the agent answers a
 /// recorded event as a duplicate.
-const TRANSIENT_CODES: [&str; 10] = [
+const TRANSIENT_CODES: [&str; 11] = [
     "access_changed",
     "overloaded",
+    "issuer_unavailable",
     "no_server",
     "spool_full",
     "spool_failed",

@@ -46,6 +46,8 @@ pub struct HttpConfig {
     pub host_names: Vec<String>,
     /// Origins whose pages may read in a browser.
     pub cors_origins: Vec<String>,
+    /// Addresses and networks of reverse proxies whose `X-Forwarded-For` names the client.
+    pub trusted_proxies: Vec<String>,
     /// Size of a request's header.
     pub header_bytes_max: usize,
     /// Concurrent requests on one HTTP/2 connection.
@@ -76,6 +78,7 @@ impl Default for HttpConfig {
             shutdown_grace: http.shutdown_grace,
             host_names: http.host_names,
             cors_origins: Vec::new(),
+            trusted_proxies: Vec::new(),
             header_bytes_max: http.header_bytes_max,
             http2_streams_max: u64::from(http.http2_streams_max),
         }
@@ -161,8 +164,8 @@ pub(super) static SECTION: Section = Section {
              cannot take all of them. Further ones are answered with 503 and closed. IPv6 \
              addresses in the same /64 network count as one. `\"auto\"` is half of \
              `http.connections_max`, without a limit for loopback addresses, which all clients of \
-             a proxy on this machine have. If clients connect through a proxy on another machine, \
-             use `\"off\"`.",
+             a proxy on this machine have. If clients connect through a proxy, name it in \
+             `http.trusted_proxies`.",
         ),
         Setting::reloadable(
             "http.requests_per_second_max",
@@ -218,6 +221,20 @@ pub(super) static SECTION: Section = Section {
             ),
             "Origins whose web pages may read from this agent in a browser, over HTTP and \
              WebSocket (CORS). They cannot write. Without a token, the pages can read everything.",
+        ),
+        Setting::reloadable(
+            "http.trusted_proxies",
+            &Field::new(
+                |c| &mut c.http.trusted_proxies,
+                List {
+                    what: "IP addresses and networks",
+                    example: "10.0.0.0/8",
+                    is_valid: |text| tidings_api::TrustedProxies::parse([text]).is_some(),
+                },
+            ),
+            "Addresses and networks of reverse proxies that set `X-Forwarded-For`. For their \
+             requests, limits, the log and the audit log use the last address in that header that \
+             is not such a proxy. The header of other senders is ignored.",
         ),
         Setting::reloadable(
             "http.header_bytes_max",

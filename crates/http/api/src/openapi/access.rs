@@ -175,6 +175,7 @@ pub(super) fn schemas() -> Value {
     });
     let mut named = policy.clone();
     named["Name"] = text.clone();
+    named["Warning"] = text.clone();
     let token = json!({
         "Accessor": { "type": "string", "description": "Identifies the token in lists, logs and events." },
         "Name": text,
@@ -193,12 +194,13 @@ pub(super) fn schemas() -> Value {
         "Issuer": { "type": "string", "description": "The claim iss that tokens need." },
         "Audience": { "type": "string", "description": "The claim aud that tokens need." },
         "Grants": { "type": "array", "items": { "type": "object", "required": ["Claims", "Policies"], "properties": {
-            "Claims": { "type": "object", "additionalProperties": text, "description": "Claims with their values, or with the beginning of each and *." },
+            "Claims": { "type": "object", "additionalProperties": { "type": ["string", "number", "boolean", "object"] }, "description": "Claims, each with an exact value or a prefix that ends in *. Name a nested claim by a path with dots, by a JSON Pointer, or by nested objects." },
             "Policies": names,
         } } },
     });
     let mut named_issuer = issuer.clone();
     named_issuer["Name"] = text.clone();
+    named_issuer["Warning"] = text.clone();
     json!({
         "Issuer": { "type": "object", "required": ["Name", "Audience", "Grants"], "properties": named_issuer },
         "IssuerChange": { "type": "object", "required": ["Audience", "Grants"], "additionalProperties": false, "properties": issuer },

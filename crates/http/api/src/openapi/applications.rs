@@ -61,7 +61,7 @@ pub(super) fn schemas() -> Value {
         "description": "If there are any, their permissions apply instead of the role's." });
     json!({
         "Application": { "type": "object", "required": ["Id", "Role"],
-            "properties": { "Id": { "type": "string" }, "Role": role, "Policies": policies } },
+            "properties": { "Id": { "type": "string" }, "Role": role, "Policies": policies, "Warning": { "type": "string" } } },
         "ApplicationChange": { "type": "object", "additionalProperties": false,
             "properties": {
                 "Secret": { "type": "string", "minLength": 32, "description": "Signs the application's tokens. Required for a new application." },

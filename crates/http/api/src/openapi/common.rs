@@ -31,6 +31,10 @@ pub(super) fn complete(path: &str, method: &str, operation: &mut Value) {
     if operation["requestBody"].is_object() {
         errors.push(("408", "The body did not arrive in time."));
         errors.push(("413", "The body is too large."));
+        errors.push((
+            "415",
+            "The body is compressed, but not with gzip (content_encoding_unsupported).",
+        ));
     }
     if operation["responses"]["403"].is_object() {
         errors.push((

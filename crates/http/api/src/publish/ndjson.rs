@@ -23,6 +23,7 @@ use crate::app::App;
 use crate::caller::{ACCESS_CHANGED_CODE, Caller, Revocation};
 use crate::error::ApiError;
 use crate::metrics::BufferedBytes;
+use crate::request_body::decode_error;
 use crate::sequence_header::next_number;
 use crate::shutdown::ShutdownWatch;
 use crate::timeline::{CommandResult, ProposeFailure, Submitted};
@@ -198,8 +199,11 @@ impl LineResults {
                 let last = self.partial.split().freeze();
                 self.push_line(&last);
             }
-            // The client has disconnected. The complete lines are published.
-            Poll::Ready(Some(Err(_))) => self.stop_reading(),
+            Poll::Ready(Some(Err(error))) => match decode_error(&error) {
+                Some(error) => self.reject_rest(error),
+                // The client has disconnected. The complete lines are published.
+                None => self.stop_reading(),
+            },
         }
         self.limit_partial();
         Poll::Ready(())

@@ -12,14 +12,14 @@ use tidings_api::{Token, openapi};
 use crate::support::{Connection, Server, eventually};
 
 /// The agents' own token, which permits everything.
-const OWN: &str = "the agents' token";
+pub const OWN: &str = "the agents' token";
 
-async fn guarded_server() -> Server {
+pub async fn guarded_server() -> Server {
     Server::with(|config| config.http.token = Token::new(OWN)).await
 }
 
 /// Sends a request with the agents' own token, or another one.
-async fn send(server: &Server, token: &str, method: &str, target: &str, body: &Value) -> Value {
+pub async fn send(server: &Server, token: &str, method: &str, target: &str, body: &Value) -> Value {
     let headers = [
         ("x-nomad-token", token),
         ("content-type", "application/json"),
@@ -666,22 +666,22 @@ async fn anonymous_policy_applies_to_requests_without_token() {
 }
 
 /// An Ed25519 key that signs tokens, as Nomad's does for workload identities.
-struct JwtIssuer(ring::signature::Ed25519KeyPair);
+pub struct JwtIssuer(ring::signature::Ed25519KeyPair);
 
 impl JwtIssuer {
-    fn new() -> JwtIssuer {
+    pub fn new() -> JwtIssuer {
         let random = ring::rand::SystemRandom::new();
         let key = ring::signature::Ed25519KeyPair::generate_pkcs8(&random).unwrap();
         JwtIssuer(ring::signature::Ed25519KeyPair::from_pkcs8(key.as_ref()).unwrap())
     }
 
-    fn public_keys(&self) -> Value {
+    pub fn public_keys(&self) -> Value {
         use ring::signature::KeyPair as _;
         let key = URL_SAFE_NO_PAD.encode(self.0.public_key());
         json!({ "keys": [{ "kty": "OKP", "crv": "Ed25519", "alg": "EdDSA", "use": "sig", "kid": "k1", "x": key }] })
     }
 
-    fn sign(&self, claims: &Value) -> String {
+    pub fn sign(&self, claims: &Value) -> String {
         let encode = |part: &Value| URL_SAFE_NO_PAD.encode(part.to_string());
         let header = json!({ "alg": "EdDSA", "typ": "JWT", "kid": "k1" });
         let signed = format!("{}.{}", encode(&header), encode(claims));

@@ -192,6 +192,13 @@ impl Session {
         let expected = self.shared.auth_key.borrow().clone();
         let is_correct = bool::from(expected.as_bytes().ct_eq(key.as_ref()));
         self.has_key |= is_correct;
+        if !is_correct && let Ok(mut wrong_keys) = self.shared.wrong_keys.lock() {
+            let (count, throttle) = &mut *wrong_keys;
+            *count += 1;
+            if throttle.is_due(*count) {
+                warn!(target: "agent.ipc", "Refused client {}: its RPC auth key is wrong ({count} so far)", self.peer);
+            }
+        }
         let error = if is_correct {
             ""
         } else {
