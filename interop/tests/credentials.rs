@@ -248,6 +248,30 @@ fn server_and_relay_answer_alike_and_the_log_has_each_reason_once() -> Result<()
 }
 
 #[test]
+fn wrong_key_of_serf_rpc_is_logged_without_the_key() -> Result<()> {
+    let rpc = unused_address(unused_ip())?.to_string();
+    let agent = Agent::start_with(AgentOptions {
+        config: String::from("[serf]\nrpc_auth = \"the-right-key-of-the-agent\"\n"),
+        arguments: ["--gossip", "127.0.0.1:0", "--serf-rpc", &rpc]
+            .map(str::to_owned)
+            .into(),
+        ..AgentOptions::default()
+    })?;
+    for _ in 0..3 {
+        let mut command = Command::new(tidings()?);
+        command.args(["members", "--rpc-addr", &rpc, "--rpc-auth", "hush"]);
+        let output = process::output(&mut command)?;
+        let text = String::from_utf8([output.stdout, output.stderr].concat())?;
+        assert!(text.contains("Invalid authentication token"), "{text}");
+    }
+    agent.await_log("RPC auth key is wrong", 1)?;
+    let log = agent.log();
+    assert_eq!(log.matches("RPC auth key is wrong").count(), 1, "{log}");
+    assert!(!log.contains("hush"), "{log}");
+    Ok(())
+}
+
+#[test]
 fn relay_decompresses_bodies_and_begins_server_sent_events_with_an_id() -> Result<()> {
     let [server, relay] = server_and_relay()?;
     let (team, manager) = (

@@ -143,7 +143,8 @@ impl Config {
     /// # Errors
     /// If the TOML is invalid or has an unknown key.
     pub fn parse(text: &str) -> Result<Config, Error> {
-        Ok(toml::from_str::<ConfigFile>(text)?.logs)
+        let file = toml::from_str::<ConfigFile>(text);
+        Ok(file.map_err(|error| Error::config(text, &error))?.logs)
     }
 
     /// Serializes the table `[logs]`, without its heading.
@@ -304,6 +305,13 @@ mod tests {
         let error = Config::parse("[logs]\nremove_delay = 'soon'").unwrap_err();
         assert!(format!("{:?}", error).contains("30s"));
         assert!(Config::parse("[logs]\nremov_delay = '5m'").is_err());
+    }
+
+    #[test]
+    fn error_in_the_configuration_names_its_line_without_quoting_it() {
+        let error = Config::parse("[logs]\ntoken = 'hush").unwrap_err();
+        assert!(error.to_string().contains("line 2"), "{error}");
+        assert!(!format!("{error:?}").contains("hush"), "{error:?}");
     }
 
     #[test]

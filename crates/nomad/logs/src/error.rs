@@ -48,14 +48,28 @@ pub enum Error {
         output: String,
     },
     /// Invalid TOML in the configuration file.
-    #[error("invalid configuration")]
-    Config(#[from] toml::de::Error),
+    #[error("invalid configuration in line {line}: {problem}")]
+    Config {
+        /// Number of the line, from 1 on.
+        line: usize,
+        /// What is wrong there.
+        problem: String,
+    },
     /// A setting is missing or contradicts another one.
     #[error("{0}")]
     Settings(String),
 }
 
 impl Error {
+    /// The parser's own text quotes the line, which may have a token or a password.
+    pub(crate) fn config(text: &str, error: &toml::de::Error) -> Error {
+        let before = text.bytes().take(error.span().map_or(0, |span| span.start));
+        Error::Config {
+            line: before.filter(|byte| *byte == b'\n').count() + 1,
+            problem: error.message().to_owned(),
+        }
+    }
+
     pub(crate) fn file(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
         move |source| Error::File {
             what,

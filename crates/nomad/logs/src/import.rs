@@ -39,7 +39,7 @@ struct App {
 pub fn import(text: &str) -> Result<Imported, Error> {
     match toml::from_str::<LoggerConfig>(text) {
         Ok(LoggerConfig { app }) => Ok(import_daemon(app)),
-        Err(error) => import_vector(text).ok_or(Error::Config(error)),
+        Err(error) => import_vector(text).ok_or_else(|| Error::config(text, &error)),
     }
 }
 
