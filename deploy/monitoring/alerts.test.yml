@@ -53,6 +53,7 @@ tests:
       - { series: 'tidings_webhook_frames_missed_total{job="tidings", instance="s1", webhook="ops"}', values: "7x60" }
       - { series: 'tidings_webhook_failing{job="tidings", instance="s1", webhook="ops"}', values: "0x60" }
       - { series: 'tidings_webhook_disabled{job="tidings", instance="s1", webhook="ops"}', values: "0x60" }
+      - { series: 'tidings_webhook_owner_lacks_access{job="tidings", instance="s1", webhook="ops"}', values: "0x60" }
       - { series: 'tidings_webhook_breaker_open{job="tidings", instance="s1", webhook="ops"}', values: "0x60" }
       - { series: 'tidings_webhook_dead_events{job="tidings", instance="s1", webhook="ops"}', values: "0x60" }
     promql_expr_test:
@@ -107,6 +108,7 @@ tests:
       - { series: 'tidings_webhook_frames_missed_total{job="tidings", instance="s1", webhook="ops"}', values: "0+200x60" }
       - { series: 'tidings_webhook_failing{job="tidings", instance="s1", webhook="ops"}', values: "1x60" }
       - { series: 'tidings_webhook_disabled{job="tidings", instance="s1", webhook="ops"}', values: "1x60" }
+      - { series: 'tidings_webhook_owner_lacks_access{job="tidings", instance="s1", webhook="ops"}', values: "1x60" }
       - { series: 'tidings_webhook_breaker_open{job="tidings", instance="s1", webhook="ops"}', values: "1x60" }
       - { series: 'tidings_webhook_dead_events{job="tidings", instance="s1", webhook="ops"}', values: "1x60" }
     promql_expr_test:
@@ -145,6 +147,7 @@ tests:
           - { labels: '{alertname="TidingsRelayCatchUps"}', value: 1 }
           - { labels: '{alertname="TidingsWebhookFailing"}', value: 1 }
           - { labels: '{alertname="TidingsWebhookDisabled"}', value: 1 }
+          - { labels: '{alertname="TidingsWebhookOwnerLacksAccess"}', value: 1 }
           - { labels: '{alertname="TidingsWebhookHostDown"}', value: 1 }
           - { labels: '{alertname="TidingsWebhookBehind"}', value: 1 }
           - { labels: '{alertname="TidingsDeadLetters"}', value: 1 }

@@ -230,6 +230,12 @@ groups:
         annotations:
           summary: "The webhook {{ $labels.webhook }} answered 410 and gets no more events. Resume it with `tidings webhook resume {{ $labels.webhook }}`, or remove it."
 
+      - alert: TidingsWebhookOwnerLacksAccess
+        expr: max by (job, webhook) (tidings_webhook_owner_lacks_access) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "The webhook {{ $labels.webhook }} is paused, because its owner has no access. `tidings webhook show {{ $labels.webhook }}` gives the reason. Give it a new owner before retention deletes its events."
+
       - alert: TidingsWebhookHostDown
         expr: max by (job, webhook) (tidings_webhook_breaker_open) == 1
         for: 5m

@@ -2,19 +2,27 @@
 
     client.py ADDRESS create TOPIC PARTITIONS NAME=VALUE …
     client.py ADDRESS create-user USER PASSWORD
+    client.py ADDRESS add-partitions TOPIC TOTAL
+    client.py ADDRESS set-quota CLIENT_ID BYTES_PER_SECOND
+    client.py ADDRESS count TOPIC
     client.py ADDRESS read TOPIC COUNT PARTITIONER
+
+`count` prints the number of messages of each partition.
 
 `read` waits until the topic has COUNT messages with different IDs. It prints one line for each message, ordered by
 partition, and then the partition that librdkafka itself chooses for each key with this partitioner.
 """
 
 import json
+import socket
+import struct
 import sys
 import time
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import (
     AdminClient,
+    NewPartitions,
     NewTopic,
     ScramCredentialInfo,
     ScramMechanism,
@@ -41,6 +49,36 @@ def create_user(address, user, password):
     # The client must exist until the response arrives, so it needs a variable.
     admin = AdminClient(server(address))
     admin.alter_user_scram_credentials([new_user])[user].result(TIMEOUT_SECONDS)
+
+
+def add_partitions(address: str, topic: str, total: str) -> None:
+    admin = AdminClient(server(address))
+    admin.create_partitions([NewPartitions(topic, int(total))])[topic].result(TIMEOUT_SECONDS)
+
+
+def set_quota(address: str, client_id: str, bytes_per_second: str) -> None:
+    """Send AlterClientQuotas (key 49, version 0), which librdkafka lacks."""
+
+    def text(value: str) -> bytes:
+        return struct.pack(">h", len(value)) + value.encode()
+
+    one = struct.pack(">i", 1)
+    entity = one + text("client-id") + text(client_id)
+    change = one + text("producer_byte_rate") + struct.pack(">d?", float(bytes_per_second), False)
+    request = struct.pack(">hhi", 49, 0, 1) + text("test") + one + entity + change + struct.pack(">?", False)
+    host, port = address.split(":")
+    with socket.create_connection((host, int(port)), TIMEOUT_SECONDS) as connection:
+        connection.sendall(struct.pack(">i", len(request)) + request)
+        *_, error = struct.unpack(">iiiih", connection.recv(18, socket.MSG_WAITALL))
+    if error:
+        sys.exit(f"the broker answered with error {error}")
+
+
+def count_messages(address: str, topic: str) -> None:
+    consumer = Consumer({**server(address), "group.id": "test"})
+    for partition in sorted(consumer.list_topics(topic, TIMEOUT_SECONDS).topics[topic].partitions):
+        print(consumer.get_watermark_offsets(TopicPartition(topic, partition), TIMEOUT_SECONDS)[1])
+    consumer.close()
 
 
 def read(address, topic, count, partitioner):
@@ -90,4 +128,11 @@ def partitions_of(address, topic, keys, partitioner):
 
 if __name__ == "__main__":
     address, verb, *arguments = sys.argv[1:]
-    {"create": create, "create-user": create_user, "read": read}[verb](address, *arguments)
+    {
+        "create": create,
+        "create-user": create_user,
+        "add-partitions": add_partitions,
+        "set-quota": set_quota,
+        "count": count_messages,
+        "read": read,
+    }[verb](address, *arguments)

@@ -92,7 +92,7 @@ fn targets(level: LogLevel) -> Targets {
         LogLevel::Debug => (Level::DEBUG, LevelFilter::INFO),
         LogLevel::Trace => (Level::TRACE, LevelFilter::DEBUG),
     };
-    // rskafka logs every attempt to reach a broker. The delivery logs the first failure, with its reason.
+    // rskafka logs the details of each broken connection. The delivery logs the first failure, with its reason.
     let kafka = match level {
         LogLevel::Debug | LogLevel::Trace => others,
         _ => LevelFilter::OFF,

@@ -98,7 +98,9 @@ fn allowed(config: &Config) -> DeliveryPolicy {
     let networks = config.delivery.allow.iter().map(String::as_str);
     DeliveryPolicy {
         // The configuration only contains valid networks. If one were invalid, none would be allowed.
-        networks: AllowedNetworks::parse(networks).unwrap_or_default(),
+        networks: AllowedNetworks::parse(networks)
+            .unwrap_or_default()
+            .through(config.delivery.outgoing_proxy()),
         paths: AllowedPaths::new(&config.delivery.exec, &config.delivery.files),
     }
 }

@@ -6,19 +6,26 @@
 //!
 //! The check applies to the resolved address, and the connection goes to exactly that address. A host name that
 //! resolves differently the second time (DNS rebinding) does not get around it.
+//!
+//! A proxy gets the host name, because its own rules need that. So all addresses of the name must be allowed.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
+use http::Uri;
+use hyper_util::client::proxy::matcher::Intercept;
 use ipnet::IpNet;
 use thiserror::Error;
 use tokio::net::lookup_host;
 
-/// Networks, besides the public internet, that events may be sent to. Cheap to clone.
+use crate::outgoing_proxy::OutgoingProxy;
+
+/// Networks, besides the public internet, that events may be sent to, and the proxy on the way. Cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AllowedNetworks {
     allowed: Arc<[IpNet]>,
+    proxy: Option<Arc<OutgoingProxy>>,
     /// The host that connects. Only simulated connections use it.
     #[cfg(feature = "simulated")]
     pub(crate) from: Arc<str>,
@@ -39,6 +46,7 @@ impl AllowedNetworks {
     fn new(allowed: impl IntoIterator<Item = IpNet>) -> AllowedNetworks {
         AllowedNetworks {
             allowed: allowed.into_iter().collect(),
+            proxy: None,
             #[cfg(feature = "simulated")]
             from: Arc::default(),
         }
@@ -62,6 +70,43 @@ impl AllowedNetworks {
         };
         let allowed: Option<Vec<IpNet>> = allowed.into_iter().map(read).collect();
         allowed.map(AllowedNetworks::new)
+    }
+
+    /// Sends HTTP requests through a proxy, whose own address need not be allowed.
+    #[must_use]
+    pub fn through(mut self, proxy: Option<OutgoingProxy>) -> AllowedNetworks {
+        self.proxy = proxy.map(Arc::new);
+        self
+    }
+
+    /// The proxy for HTTP requests, if there is one.
+    pub fn proxy(&self) -> Option<&OutgoingProxy> {
+        self.proxy.as_deref()
+    }
+
+    /// The proxy for a request; `None` for a direct connection.
+    pub(crate) fn proxy_for(&self, target: &Uri) -> Option<Intercept> {
+        self.proxy()?.intercept(target)
+    }
+
+    /// Checks the target of a request that goes through the proxy.
+    ///
+    /// # Errors
+    /// An address of the host is not allowed, or they are unknown. The error is a sentence.
+    pub(crate) async fn check_proxied(&self, target: &Uri) -> Result<(), String> {
+        let host = target.host().unwrap_or_default().trim_matches(['[', ']']);
+        let is_name = host.parse::<IpAddr>().is_err();
+        if is_name && self.proxy().is_some_and(|proxy| proxy.resolves(host)) {
+            return Ok(());
+        }
+        let mut found = lookup_host((host, 0)).await.map_err(|error| {
+            format!(
+                "cannot resolve {host} to check its address; if only the proxy can, add it to delivery.proxy_resolves: \
+                 {error}"
+            )
+        })?;
+        let checked = found.try_for_each(|address| self.check(address.ip()));
+        checked.map_err(|error| error.to_string())
     }
 
     /// Resolves a host to its allowed addresses, for clients that connect by themselves.

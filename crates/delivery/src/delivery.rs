@@ -3,7 +3,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tidings_access::{Creator, Grants};
+use tidings_event::Timestamp;
 use tidings_platform::{DedicatedRuntime, Instant};
 use tidings_raft::Replica;
 use tidings_timeline::{CommandGroup, RecordChange, RecordKind, StateView};
@@ -20,9 +20,12 @@ use crate::delivery_tracker::DeliveryTracker;
 use crate::dispatcher::{Dispatcher, PendingEvents};
 use crate::lane::{DeliveryLane, RETRY_RECORDS};
 use crate::lane_reader::LaneReader;
+use crate::notice::Notice;
+use crate::owner::{Owner, Ownership};
 use crate::progress_writer::ProgressWriter;
 use crate::registry::{
-    assignment_records, read_webhook, recorded_progress, to_json, webhook_version, webhook_versions,
+    access_records, assignment_records, read_webhook, recorded_progress, to_json, webhook_version,
+    webhook_versions,
 };
 use crate::server_assignment::{
     ACTIVE_SERVERS_RECORD, ActiveServers, LEADER_SILENCE_MAX, SendLease, ServerMonitor,
@@ -99,9 +102,7 @@ async fn run(replica: Replica, config: DeliveryConfig, stop: impl Future<Output 
     let lease = Arc::new(SendLease::default());
     let mut supervisor = Supervisor {
         own_id: replica.status().node_id,
-        networks: config.networks,
-        paths: config.paths,
-        sinks: None,
+        sinks: Sinks::new(config.networks, config.paths),
         replica: replica.clone(),
         progress_writer: Arc::clone(&progress_writer),
         attempt_writer: Arc::clone(&attempt_writer),
@@ -113,6 +114,8 @@ async fn run(replica: Replica, config: DeliveryConfig, stop: impl Future<Output 
         handovers: BTreeMap::new(),
         retries: BTreeSet::new(),
         records: None,
+        access_records: None,
+        next_expiry: None,
         tests: BTreeMap::new(),
     };
     tokio::select! {
@@ -150,10 +153,7 @@ fn leader_silence(replica: &Replica) -> Duration {
 struct Supervisor {
     own_id: u64,
     replica: Replica,
-    networks: AllowedNetworks,
-    paths: AllowedPaths,
-    /// Created for the first webhook, because that reads the system's CA certificates.
-    sinks: Option<Sinks>,
+    sinks: Sinks,
     progress_writer: Arc<ProgressWriter>,
     attempt_writer: Arc<AttemptWriter>,
     breakers: Arc<Mutex<Breakers>>,
@@ -168,7 +168,11 @@ struct Supervisor {
     /// The recorded lanes that retry dead letters.
     retries: BTreeSet<DeliveryLane>,
     /// The records that `webhooks` reflects; `None` while nothing is delivered.
-    records: Option<[RecordKind; 5]>,
+    records: Option<[RecordKind; 3]>,
+    /// The records that the owners in `webhooks` reflect.
+    access_records: Option<[RecordKind; 4]>,
+    /// When the next token of an owner expires.
+    next_expiry: Option<Timestamp>,
     /// Webhook tests that this server has started, by ID.
     tests: BTreeMap<String, JoinHandle<()>>,
 }
@@ -178,16 +182,16 @@ struct RunningWebhook {
     /// Version of the settings; 0 if it has to start again.
     version: u64,
     is_paused: bool,
-    creator: Option<Creator>,
-    /// What its creator may see; `None` for everything.
-    grants: Option<Arc<Grants>>,
+    /// The owner when the webhook was started; `None` for the agents.
+    owner: Option<Box<(Ownership, Owner)>>,
     /// A task ends by itself when its lane has no more events to send.
     tasks: Vec<(DeliveryLane, JoinHandle<()>)>,
 }
 
-/// What the creator of a webhook may see; `None` for everything.
-fn grants_of(view: &StateView, creator: Option<&Creator>) -> Option<Arc<Grants>> {
-    Some(Arc::new(creator?.grants(view))).filter(|grants| !grants.is_unlimited())
+/// The earlier of `next` and the time at which the owner's token will expire.
+fn earliest_expiry(next: Option<Timestamp>, owner: &Owner, now: Timestamp) -> Option<Timestamp> {
+    let expires = owner.expires.filter(|expires| *expires > now);
+    next.into_iter().chain(expires).min()
 }
 
 /// Compares the webhooks that run with those that should, both sorted by name, with their versions. Returns those to
@@ -233,11 +237,8 @@ impl Supervisor {
             let view = self.replica.state();
             let is_handover_due = self.handovers.values().any(|at| *at <= Instant::now());
             let records = assignment_records(&view);
-            if self.records != Some(records) || is_handover_due || has_more {
-                let access = |[_, _, _, tokens, policies]: [RecordKind; 5]| [tokens, policies];
-                if self.records.map(access) != Some(access(records)) {
-                    self.find_changed_grants(&view);
-                }
+            let has_changed_owners = self.find_changed_owners(&view);
+            if self.records != Some(records) || has_changed_owners || is_handover_due || has_more {
                 has_more = self.update(&view).await;
                 self.records = Some(records);
             }
@@ -310,22 +311,29 @@ impl Supervisor {
             && !self.handovers.contains_key(webhook)
     }
 
-    /// Finds the webhooks whose creators may see other events than before, so that [`update`](Self::update) starts them
-    /// again.
-    fn find_changed_grants(&mut self, view: &StateView) {
-        // Many webhooks have the same creator.
+    /// Finds the webhooks whose owners have other access than before, so that [`update`](Self::update) starts them
+    /// again. Returns whether there are any.
+    fn find_changed_owners(&mut self, view: &StateView) -> bool {
+        let (records, now) = (Some(access_records(view)), self.replica.now());
+        if self.access_records == records && self.next_expiry.is_none_or(|at| at > now) {
+            return false;
+        }
+        (self.access_records, self.next_expiry) = (records, None);
         let mut current = BTreeMap::new();
+        let mut has_changed = false;
         for running in self.webhooks.values_mut() {
-            let Some(creator) = &running.creator else {
+            let Some((ownership, before)) = running.owner.as_deref() else {
                 continue;
             };
-            let grants = current
-                .entry((creator.accessor.clone(), creator.policies.clone()))
-                .or_insert_with(|| grants_of(view, Some(creator)));
-            if running.grants != *grants {
+            let owner = current.entry(ownership);
+            let owner = owner.or_insert_with(|| ownership.owner(view, now));
+            self.next_expiry = earliest_expiry(self.next_expiry, owner, now);
+            if owner != before {
                 running.version = 0;
+                has_changed = true;
             }
         }
+        has_changed
     }
 
     /// Starts the requested webhook tests that name this server. The leader removes expired tests.
@@ -350,7 +358,7 @@ impl Supervisor {
                 continue;
             }
             let server_name = self.progress_writer.server_name().to_owned();
-            let sinks = self.sinks().clone();
+            let sinks = self.sinks.clone();
             let test_id = id.to_owned();
             let task = tokio::spawn(async move {
                 let start = Instant::now();
@@ -364,12 +372,6 @@ impl Supervisor {
             });
             self.tests.insert(id.to_owned(), task);
         }
-    }
-
-    fn sinks(&mut self) -> &Sinks {
-        let (networks, paths) = (&self.networks, &self.paths);
-        let open = || Sinks::new(networks.clone(), paths.clone());
-        self.sinks.get_or_insert_with(open)
     }
 
     /// Delays the start of webhooks that move here from a server that is still active: it has to record its progress
@@ -393,8 +395,7 @@ impl Supervisor {
             let running = RunningWebhook {
                 version: webhook_version(view, name).unwrap_or(0),
                 is_paused: true,
-                creator: None,
-                grants: None,
+                owner: None,
                 tasks: Vec::new(),
             };
             self.webhooks.insert(name.to_owned(), running);
@@ -406,11 +407,25 @@ impl Supervisor {
         let mut running = RunningWebhook {
             version,
             is_paused: webhook.paused,
-            grants: grants_of(view, webhook.creator.as_ref()),
-            creator: webhook.creator.clone(),
+            owner: None,
             tasks: Vec::new(),
         };
-        if !webhook.paused {
+        if let Some(ownership) = Ownership::of(&webhook) {
+            let now = self.replica.now();
+            let owner = ownership.owner(view, now);
+            self.next_expiry = earliest_expiry(self.next_expiry, &owner, now);
+            if let Some(reason) = owner.problem.as_ref().filter(|_| !webhook.paused) {
+                warn!(
+                    webhook = name,
+                    reason, "paused a webhook whose owner has no access"
+                );
+                let notice = Notice::paused(name, version, reason);
+                self.progress_writer.announce(notice);
+                running.is_paused = true;
+            }
+            running.owner = Some(Box::new((ownership, owner)));
+        }
+        if !running.is_paused {
             for lane in DeliveryLane::live(name, webhook.pace.lanes) {
                 self.start_lane(view, lane, &webhook, &mut running);
             }
@@ -467,9 +482,9 @@ impl Supervisor {
         if progress.disabled.is_some() {
             return;
         }
-        let sinks = self.sinks().clone();
         let filter = webhook.filter().map_err(|error| error.to_string());
-        let filter = filter.map(|filter| match &running.grants {
+        let grants = running.owner.as_ref().and_then(|it| it.1.grants.as_ref());
+        let filter = filter.map(|filter| match grants {
             Some(grants) => filter.limited_to(Arc::clone(grants) as _),
             None => filter,
         });
@@ -485,7 +500,7 @@ impl Supervisor {
         let rate = f64::from(webhook.pace.rate) / f64::from(webhook.pace.lanes);
         let dispatcher = Dispatcher {
             tracker: DeliveryTracker::new(progress, &webhook.pace, lane.jitter_seed()),
-            sink: sinks.open(webhook),
+            sink: self.sinks.open(webhook),
             host: (!addresses.is_empty()).then(|| addresses.join(",")),
             breakers: Arc::clone(&self.breakers),
             throttle: Throttle::new(rate, tokio::time::Instant::now()),
@@ -503,6 +518,7 @@ impl Supervisor {
             encoder,
             replica: self.replica.clone(),
             dispatcher,
+            bytes_in_turn: 0,
         };
         let task = tokio::spawn(async move { reader.run().await });
         running.tasks.push((lane, task));

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use tidings_event::{EventView, Filter, FrameView, Index, Selected};
 use tidings_raft::Replica;
 use tidings_timeline::{CommandGroup, FrameChunk, Subscription, SubscriptionError};
+use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::dispatcher::{Dispatcher, Interruption};
@@ -21,12 +22,18 @@ const LATER_EVENT_WAIT: Duration = Duration::from_secs(1);
 /// Pause before a retry after the timeline was closed to readers, or a proposal failed.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
+/// How many bytes a lane examines before other tasks get a turn. It waits for nothing while it skips events: those of
+/// other lanes, or those that its format leaves out.
+const BYTES_PER_TURN: usize = 256 << 10;
+
 /// Reads the timeline for one lane of a webhook, and passes encoded events to the [`Dispatcher`].
 pub(crate) struct LaneReader {
     pub(crate) filter: Filter,
     pub(crate) encoder: Box<dyn Encoder>,
     pub(crate) replica: Replica,
     pub(crate) dispatcher: Dispatcher,
+    /// Bytes examined since the lane last yielded.
+    pub(crate) bytes_in_turn: usize,
 }
 
 impl LaneReader {
@@ -77,7 +84,9 @@ impl LaneReader {
             Ok(Ok(slice)) => Box::pin(self.send_slice(&slice)).await,
             // The broker may be replaced by a new one. When the agent stops, this task is aborted.
             Ok(Err(SubscriptionError::Closed)) => Err(Interruption::RestartAfter(RETRY_PAUSE)),
-            Ok(Err(SubscriptionError::Gap { oldest, .. })) => {
+            Ok(Err(SubscriptionError::Gap { wanted, oldest })) => {
+                // The frames that were examined do not count as missed.
+                self.dispatcher.advance_to(wanted.previous(), false).await?;
                 self.dispatcher.flush().await?;
                 self.dispatcher.skip_to_oldest(oldest);
                 Err(Interruption::RestartAfter(Duration::ZERO))
@@ -92,7 +101,10 @@ impl LaneReader {
                 }
                 self.dispatcher.advance_to(cursor, true).await?;
                 if Instant::now() >= idle_at {
-                    self.dispatcher.handle_end()?;
+                    // While the subscription searches the history, a later event may still come.
+                    if cursor >= newest {
+                        self.dispatcher.handle_end()?;
+                    }
                     self.dispatcher.close_idle();
                 }
                 self.dispatcher.record_dead_letter().await;
@@ -108,10 +120,20 @@ impl LaneReader {
             if let Some((index, _)) = sent {
                 self.dispatcher.advance_to(index, false).await?;
             }
+            self.count_examined(line.len()).await;
         }
         self.dispatcher.advance_to(slice.last, true).await?;
         self.dispatcher.record_dead_letter().await;
         Ok(())
+    }
+
+    /// Yields to other tasks if this turn is over.
+    async fn count_examined(&mut self, bytes: usize) {
+        self.bytes_in_turn += bytes;
+        if self.bytes_in_turn >= BYTES_PER_TURN {
+            self.bytes_in_turn = 0;
+            yield_now().await;
+        }
     }
 
     /// Passes the pending events of a frame to the dispatcher. `first_ordinal` is the ordinal of the line's first
@@ -127,6 +149,10 @@ impl LaneReader {
             return Ok(None);
         };
         let (index, events) = (frame.index(), frame.events());
+        if index > self.dispatcher.tracker.next_index() {
+            // Otherwise each retry of this frame would search the frames before it again.
+            self.dispatcher.advance_to(index.previous(), false).await?;
+        }
         let text = line.strip_suffix(b"\n").unwrap_or(line);
         if let (Some(last), Some(encoded)) = (
             events.last(),
@@ -201,8 +227,10 @@ impl LaneReader {
                 self.dispatcher.advance_to(previous, false).await?;
                 current = (entry.modify_index, 0);
             }
-            let line = match self.filter.select(&entry.line()) {
-                Ok(Selected::All) => entry.line(),
+            let line = entry.line();
+            self.count_examined(line.len()).await;
+            let line = match self.filter.select(&line) {
+                Ok(Selected::All) => line,
                 Ok(Selected::Some(line)) => line,
                 Ok(Selected::None) | Err(_) => continue,
             };

@@ -38,6 +38,8 @@ mod lane_reader;
 mod network_url;
 mod notice;
 mod outgoing_event;
+mod outgoing_proxy;
+mod owner;
 mod progress;
 mod progress_writer;
 mod registry;
@@ -62,6 +64,8 @@ pub use delivery::{Delivery, DeliveryConfig};
 pub use delivery_policy::DeliveryPolicy;
 pub use event_position::EventPosition;
 pub use notice::NOTICE_TOPIC;
+pub use outgoing_proxy::OutgoingProxy;
+pub use owner::{Owner, OwnerKind};
 pub use progress::{Disabled, Failing, LastError, Progress, RecordedProgress, WebhookState};
 pub use progress_writer::UNRECORDED_EVENTS_MAX;
 pub use registry::{

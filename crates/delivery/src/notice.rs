@@ -1,4 +1,4 @@
-//! Events about webhooks: one fails, recovers, is disabled, or has given up events.
+//! Events about webhooks: one fails, recovers, is disabled, loses its owner, or has given up events.
 
 use std::borrow::Cow;
 
@@ -71,6 +71,17 @@ pub(crate) fn notices(lane: &DeliveryLane, before: &Progress, now: &Progress) ->
 }
 
 impl Notice {
+    /// The notice that this version of a webhook is paused, because its owner has no access.
+    pub fn paused(webhook: &str, version: u64, reason: &str) -> Notice {
+        let r#type = "WebhookPaused";
+        Notice {
+            id: format!("delivery/{webhook}/{type}/{version}"),
+            r#type,
+            webhook: webhook.to_owned(),
+            payload: json!({ "Reason": reason }).to_string().into(),
+        }
+    }
+
     pub fn event(&self) -> Option<NewEvent<'_>> {
         let payload: &RawValue = serde_json::from_str(&self.payload).ok()?;
         Some(NewEvent {

@@ -25,6 +25,8 @@ use crate::registry::push_progress;
 
 /// How often progress is recorded.
 const RECORD_INTERVAL: Duration = Duration::from_secs(1);
+/// How often progress is recorded at most while lanes begin to fail. Their status should not be "delivering" for long.
+const FAILURE_RECORD_INTERVAL: Duration = Duration::from_millis(100);
 /// Limit of accepted events per lane whose progress is not recorded yet: a crash repeats at most this many. With
 /// batches the limit is two batches, if that is more. Half of the limit triggers a write.
 pub const UNRECORDED_EVENTS_MAX: u64 = match cfg!(feature = "simulated") {
@@ -40,6 +42,8 @@ const IDLE_UPDATES_PER_SECOND_MAX: f64 = 2_000.0;
 
 /// Size limit of the commands in one proposal, so that commands of others are not delayed.
 const GROUP_BYTES: usize = 256 << 10;
+/// Limit of announced notices in one proposal, for the same reason.
+const NOTICES_PER_GROUP: usize = 500;
 /// Pause after a failed proposal.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// `Source` of the events about webhooks.
@@ -53,8 +57,12 @@ pub(crate) struct ProgressWriter {
     lane_count: AtomicUsize,
     /// Lanes whose progress or state has changed since it was recorded, each once.
     changed: Mutex<Vec<Arc<LaneProgress>>>,
+    /// Notices that do not follow from progress and are not published yet, at most one for each webhook.
+    announced: Mutex<BTreeMap<String, Notice>>,
     /// Triggers a write before the next interval.
     write_now: Notify,
+    /// Triggers a write after [`FAILURE_RECORD_INTERVAL`].
+    new_failure: Notify,
 }
 
 /// Progress of one lane.
@@ -108,7 +116,9 @@ impl ProgressWriter {
             lanes: Mutex::default(),
             lane_count: AtomicUsize::new(0),
             changed: Mutex::default(),
+            announced: Mutex::default(),
             write_now: Notify::new(),
+            new_failure: Notify::new(),
         }
     }
 
@@ -178,6 +188,9 @@ impl ProgressWriter {
     /// Updates the progress of a lane in memory.
     pub fn update(&self, lane: &Arc<LaneProgress>, progress: &Progress, breaker: BreakerState) {
         let mut state = lane.state.lock();
+        if progress.failing.is_some() && state.current.failing.is_none() {
+            self.new_failure.notify_one();
+        }
         state.current.clone_from(progress);
         state.breaker = breaker;
         if 2 * state.unrecorded_events() >= lane.unrecorded_max {
@@ -185,6 +198,29 @@ impl ProgressWriter {
         }
         drop(state);
         self.list_changed(lane);
+    }
+
+    /// Publishes a notice soon.
+    pub fn announce(&self, notice: Notice) {
+        self.announced.lock().insert(notice.webhook.clone(), notice);
+    }
+
+    /// Publishes some of the announced notices. After an error, they remain for the next call.
+    async fn publish_announced(&self, replica: &Replica) {
+        let notices: Vec<Notice> = {
+            let announced = self.announced.lock();
+            announced
+                .values()
+                .take(NOTICES_PER_GROUP)
+                .cloned()
+                .collect()
+        };
+        if self.publish(replica, &notices).await {
+            let mut announced = self.announced.lock();
+            for notice in &notices {
+                announced.remove(&notice.webhook);
+            }
+        }
     }
 
     fn list_changed(&self, lane: &Arc<LaneProgress>) {
@@ -196,10 +232,19 @@ impl ProgressWriter {
     /// Records progress until the future is dropped.
     pub async fn run(&self, replica: &Replica) {
         loop {
-            let _ = timeout(RECORD_INTERVAL, self.write_now.notified()).await;
+            let new_failure = async {
+                sleep(FAILURE_RECORD_INTERVAL).await;
+                self.new_failure.notified().await;
+            };
+            tokio::select! {
+                biased;
+                _ = timeout(RECORD_INTERVAL, self.write_now.notified()) => {}
+                () = new_failure => {}
+            }
             if !self.write(replica).await {
                 sleep(RETRY_PAUSE).await;
             }
+            self.publish_announced(replica).await;
         }
     }
 

@@ -8,7 +8,7 @@ use memchr::memmem::Finder;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use thiserror::Error;
-use tidings_access::{POLICY_PREFIX, TOKEN_PREFIX};
+use tidings_access::{ISSUER_PREFIX, POLICY_PREFIX, TOKEN_PREFIX};
 use tidings_event::{Index, Timestamp};
 use tidings_timeline::{
     CommandGroup, RECORDS_MAX, Record, RecordChange, RecordError, RecordKind, StateView,
@@ -20,6 +20,7 @@ use crate::breaker::BreakerState;
 use crate::dead_letters::{DeadLetter, DeadLetters};
 use crate::lane::{DeliveryLane, KeyShare, LaneKind, RETRY_RECORDS};
 use crate::network_url::stored_url;
+use crate::owner::{APPLICATION_PREFIX, Owner};
 use crate::progress::{Progress, RecordedProgress, WebhookState};
 use crate::server_assignment::ACTIVE_SERVERS_RECORD;
 use crate::webhook::{Secret, Webhook, WebhookError};
@@ -56,6 +57,8 @@ pub struct RegisteredWebhook {
     pub progress: Progress,
     /// Number of events in dead letters that can be retried.
     pub dead_events: u64,
+    /// The owner, and whether it still has access.
+    pub owner: Owner,
 }
 
 /// Why a request to change webhooks or dead letters is rejected.
@@ -75,6 +78,12 @@ pub enum RegisterError {
     Exists {
         /// Its name.
         name: String,
+    },
+    /// The change would start a webhook whose owner has no access.
+    #[error("the webhook would get no events, because {problem}: use an Owner that may read them")]
+    OwnerLacksAccess {
+        /// See [`Owner::problem`].
+        problem: String,
     },
     /// The limit of webhooks is reached.
     #[error("the limit of {WEBHOOKS_MAX} webhooks is reached: remove some first")]
@@ -105,7 +114,7 @@ pub enum RegisterError {
     },
     /// Too many attempts and dead letters are being sent again.
     #[error(
-        "{RESENDS_MAX} attempts and dead letters are being sent again: wait until the webhook has accepted some"
+        "at most {RESENDS_MAX} attempts and dead letters can be sent again at once: wait until the webhook has accepted some"
     )]
     TooManyResends,
     /// The settings are too large for a record.
@@ -170,6 +179,7 @@ impl RegisteredWebhook {
         let mut dead = dead_letters(view, name);
         dead.drop_expired(view.oldest);
         RegisteredWebhook {
+            owner: Owner::of(&webhook, view, Timestamp::from(SystemTime::now())),
             dead_events: dead.events(),
             progress: combined_progress(&lanes),
             webhook,
@@ -180,9 +190,23 @@ impl RegisteredWebhook {
 
     /// The delivery state.
     pub fn state(&self) -> WebhookState {
-        match self.webhook.paused {
+        match self.webhook.paused || self.owner.problem.is_some() {
             true => WebhookState::Paused,
             false => self.progress.state(),
+        }
+    }
+
+    /// What an operator should mend, as a sentence.
+    pub fn warning(&self) -> Option<String> {
+        let of_owner = self.owner.warning(&self.webhook.name);
+        of_owner.or_else(|| self.webhook.warning())
+    }
+
+    /// Adds the fields that the settings and the delivery status have in common.
+    fn add_owner_and_warning(&self, description: &mut Value) {
+        description["Owner"] = json!(self.owner);
+        if let Some(warning) = self.warning() {
+            description["Warning"] = warning.into();
         }
     }
 
@@ -216,6 +240,7 @@ impl RegisteredWebhook {
             "BearerToken": shown(&webhook.bearer_token),
             "Authorization": shown(&webhook.authorization),
             "Secret": shown(&webhook.secret),
+            "Credentials": shown(&webhook.credentials),
             "OldSecretUntil": old_secrets.filter(|until| *until > now).max(),
             "Headers": headers,
             "Ca": tls.ca.as_ref().map(|_| "(set)"),
@@ -238,7 +263,7 @@ impl RegisteredWebhook {
             "Failing": progress.failing,
             "Disabled": progress.disabled,
         });
-        add_warning(&mut description, webhook);
+        self.add_owner_and_warning(&mut description);
         description
     }
 
@@ -266,7 +291,7 @@ impl RegisteredWebhook {
             "Failing": progress.failing,
             "Disabled": progress.disabled,
         });
-        add_warning(&mut status, &self.webhook);
+        self.add_owner_and_warning(&mut status);
         status
     }
 
@@ -311,12 +336,6 @@ impl RegisteredWebhook {
     }
 }
 
-fn add_warning(description: &mut Value, webhook: &Webhook) {
-    if let Some(warning) = webhook.warning() {
-        description["Warning"] = warning.into();
-    }
-}
-
 /// The commands that create or change a webhook. The timeline rejects them if the webhook has changed in the
 /// meantime. A change also clears a failure and re-enables a disabled webhook.
 ///
@@ -343,7 +362,14 @@ pub fn commands_to_register(
     };
     let (from, keep_old_secret_s) = (change.from, change.keep_old_secret_s);
     let webhook_before = before.as_ref().map(|before| &before.webhook);
+    let (paused, has_new_owner) = (change.paused, change.new_owner.is_some());
     let mut webhook = change.apply(&name, webhook_before)?;
+    // A webhook that has lost its owner can still be paused, and changed by those who do not take it over.
+    let had_problem = before.as_ref().is_some_and(|it| it.owner.problem.is_some());
+    let must_work = paused.map_or(has_new_owner || !had_problem, |paused| !paused);
+    if must_work && let Some(problem) = Owner::of(&webhook, view, now).problem {
+        return Err(RegisterError::OwnerLacksAccess { problem });
+    }
     webhook.keep_old_secrets(webhook_before, keep_old_secret_s, now);
     let mut group = CommandGroup::new();
     let record = format!("{WEBHOOK_RECORDS}{name}");
@@ -482,6 +508,10 @@ pub fn commands_to_resolve_dead_letters(
         Some(id) => vec![id],
         None => dead.letters().iter().map(|letter| letter.id).collect(),
     };
+    let resends = DeliveryLane::retry_records_of(&webhook);
+    if retry && view.records(&resends).count() + ids.len() > RESENDS_MAX {
+        return Err(RegisterError::TooManyResends);
+    }
     let mut group = CommandGroup::new();
     let mut events = 0;
     for id in ids {
@@ -568,13 +598,16 @@ fn push_resend(
 
 /// The records that determine what a server delivers. The progress of the deliveries is not among them: it changes all
 /// the time.
-pub(crate) fn assignment_records(view: &StateView) -> [RecordKind; 5] {
+pub(crate) fn assignment_records(view: &StateView) -> [RecordKind; 3] {
+    [WEBHOOK_RECORDS, RETRY_RECORDS, ACTIVE_SERVERS_RECORD].map(|kind| view.record_kind(kind))
+}
+
+/// The records that determine what the owners of webhooks may see.
+pub(crate) fn access_records(view: &StateView) -> [RecordKind; 4] {
     [
-        WEBHOOK_RECORDS,
-        RETRY_RECORDS,
-        ACTIVE_SERVERS_RECORD,
-        // They determine what the creators of webhooks may see.
         TOKEN_PREFIX,
+        APPLICATION_PREFIX,
+        ISSUER_PREFIX,
         POLICY_PREFIX,
     ]
     .map(|kind| view.record_kind(kind))

@@ -47,6 +47,7 @@ fn without_secrets(mut webhook: Webhook) -> Webhook {
     webhook.bearer_token = None;
     webhook.authorization = None;
     webhook.secret = None;
+    webhook.credentials = None;
     webhook.old_secrets.clear();
     webhook.headers.clear();
     if webhook.tls.key.take().is_some() {

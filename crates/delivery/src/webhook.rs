@@ -74,6 +74,9 @@ pub struct Webhook {
     /// Key that signs each request; for NATS and Kafka, the password.
     #[serde(default)]
     pub secret: Option<Secret>,
+    /// For NATS: the text of a `.creds` file, with a user's JWT and key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub credentials: Option<Secret>,
     /// Additional headers of each request, by name in lower case.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, Secret>,
@@ -95,6 +98,10 @@ pub struct Webhook {
     /// Who created the webhook, which gets only events that this creator may see; `None` for all events.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub creator: Option<Creator>,
+    /// Accessor ID of the creator, as in `Publisher` of events. Empty for the agents' own token, and in webhooks of earlier
+    /// versions.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub owner: String,
 }
 
 /// A replaced secret, which still signs requests.
@@ -329,7 +336,11 @@ impl Webhook {
                  tidings webhook mod {name}, then run tidings webhook resume {name}"
             ));
         }
-        let reason = self.secret_problem()?;
+        let Some(reason) = self.secret_problem() else {
+            return sinks::unused_settings(self)
+                .first()
+                .map(ToString::to_string);
+        };
         Some(format!(
             "receivers with a library of Standard Webhooks cannot verify its signatures, because the secret {reason}: \
              set a new one with tidings webhook mod {name} --generate-secret"

@@ -4,7 +4,7 @@ use serde::{Deserialize, Deserializer};
 use tidings_access::Creator;
 
 use crate::network_url::{UrlLogin, stored_url};
-use crate::sinks;
+use crate::sinks::{self, UnusedSetting, unused_settings};
 use crate::webhook::{
     Format, KEEP_OLD_SECRET_S_MAX, Pace, Secret, Tls, Webhook, WebhookError, every_namespace,
     is_http, range_error,
@@ -50,6 +50,9 @@ pub struct WebhookChange {
     /// Text or `null`: see [`Webhook::secret`].
     #[serde(default, deserialize_with = "present")]
     pub secret: Option<Option<Secret>>,
+    /// Text or `null`: see [`Webhook::credentials`].
+    #[serde(default, deserialize_with = "present")]
+    pub credentials: Option<Option<Secret>>,
     /// How long a replaced secret still signs requests, in seconds. Without a new secret, this shortens the time of
     /// those that were replaced before.
     pub keep_old_secret_s: Option<u64>,
@@ -86,9 +89,11 @@ pub struct WebhookChange {
     pub paused: Option<bool>,
     /// `"now"`, `"state"`, `"beginning"` or an index. The default of a new webhook is `"now"`.
     pub from: Option<StartPosition>,
-    /// See [`Webhook::creator`]. Clients cannot set it.
+    /// The owner that a client asks for: `"self"`, or the accessor ID of a token. The API checks it, and sets `new_owner`.
+    pub owner: Option<String>,
+    /// See [`Webhook::owner`] and [`Webhook::creator`]. Clients cannot set it.
     #[serde(skip)]
-    pub creator: Option<Option<Creator>>,
+    pub new_owner: Option<(String, Option<Creator>)>,
 }
 
 /// Deserializes a field that is present. `null` becomes `Some(None)`, a missing field stays `None`.
@@ -123,6 +128,7 @@ impl WebhookChange {
         let (url, login) = self.url.as_deref().map(stored_url).unzip();
         let login = login.flatten();
         let given = GivenSecrets::of(&self, login.as_ref());
+        let given_fields = self.given_fields(&given);
         let mut webhook = match before {
             Some(before) => before.clone(),
             None => new_webhook(name, url.as_deref().ok_or(WebhookError::NoUrl)?),
@@ -133,7 +139,10 @@ impl WebhookChange {
         set(&mut webhook.topics, self.topics);
         set(&mut webhook.namespace, self.namespace);
         set(&mut webhook.filter, self.filter);
-        set(&mut webhook.creator, self.creator);
+        if let Some(owner) = self.new_owner {
+            (webhook.owner, webhook.creator) = owner;
+        }
+        set(&mut webhook.credentials, self.credentials);
         set(&mut webhook.secret, self.secret);
         let mut authorization = self.authorization;
         for (name, value) in self.headers {
@@ -164,6 +173,14 @@ impl WebhookChange {
         webhook.lacks_secrets &= webhook.paused;
         sinks::check(&webhook)?;
         webhook.check()?;
+        // Earlier versions stored such settings, and a new URL leaves them behind. Those only cause a warning.
+        let is_new = |unused: &UnusedSetting| {
+            before.is_none_or(|before| !unused_settings(before).contains(unused))
+                && given_fields.contains(&unused.field)
+        };
+        if let Some(unused) = unused_settings(&webhook).into_iter().find(is_new) {
+            return Err(WebhookError::Options(unused.to_string()));
+        }
         if let Some(before) = before {
             given.check_receiver(before, &webhook)?;
         }
@@ -176,6 +193,25 @@ impl WebhookChange {
             _ => Ok(webhook),
         }
     }
+
+    /// The fields that this change sets, among those that can be an [`UnusedSetting`].
+    fn given_fields(&self, secrets: &GivenSecrets) -> Vec<&'static str> {
+        let fields = [
+            ("BearerToken", secrets.bearer_token),
+            ("Secret", secrets.secret),
+            ("Credentials", secrets.credentials),
+            ("Headers", !secrets.headers.is_empty()),
+            ("Ca", self.ca.is_some()),
+            ("Certificate", self.certificate.is_some()),
+            ("GiveUpOn", self.give_up_on.is_some()),
+            ("Options", self.options.is_some()),
+            ("Url", self.url.is_some()),
+            ("Topics", self.topics.is_some()),
+            ("Namespace", self.namespace.is_some()),
+        ];
+        let given = fields.into_iter().filter(|(_, is_given)| *is_given);
+        given.map(|(field, _)| field).collect()
+    }
 }
 
 /// The secrets that a change contains.
@@ -183,6 +219,7 @@ struct GivenSecrets {
     bearer_token: bool,
     authorization: bool,
     secret: bool,
+    credentials: bool,
     /// Names of headers in lower case.
     headers: BTreeSet<String>,
 }
@@ -202,6 +239,7 @@ impl GivenSecrets {
             secret: is_given(&change.secret)
                 || login.is_some_and(|login| login.password.is_some())
                     && !change.url.as_deref().is_some_and(is_http),
+            credentials: is_given(&change.credentials),
             headers,
         }
     }
@@ -213,6 +251,7 @@ impl GivenSecrets {
             let shown = [
                 ("BearerToken", &after.bearer_token, self.bearer_token),
                 ("Authorization", &after.authorization, self.authorization),
+                ("Credentials", &after.credentials, self.credentials),
             ];
             let stored = shown
                 .iter()
@@ -281,6 +320,7 @@ fn new_webhook(name: &str, url: &str) -> Webhook {
         bearer_token: None,
         authorization: None,
         secret: None,
+        credentials: None,
         headers: BTreeMap::new(),
         tls: Tls::default(),
         pace: Pace::default(),
@@ -288,6 +328,7 @@ fn new_webhook(name: &str, url: &str) -> Webhook {
         lacks_secrets: false,
         old_secrets: Vec::new(),
         creator: None,
+        owner: String::new(),
     }
 }
 
@@ -435,6 +476,37 @@ mod tests {
                     .is_err()
             );
         }
+    }
+
+    #[test]
+    fn settings_without_an_effect_are_rejected() {
+        for (json, field) in [
+            (r#"{"Url":"nats://a/b","Headers":{"a":"b"}}"#, "Headers"),
+            (r#"{"Url":"nats://a/b.{type}"}"#, "Url"),
+            (r#"{"Url":"nats://a/b?inbox=c"}"#, "Url"),
+            (r#"{"Url":"kafka://token@a/b"}"#, "BearerToken"),
+            (
+                r#"{"Url":"kafka://a/b","Options":{"sasl":"plain"}}"#,
+                "Options",
+            ),
+            (r#"{"Url":"kafka://a/b","GiveUpOn":[400]}"#, "GiveUpOn"),
+            (r#"{"Url":"http://a","Credentials":"c"}"#, "Credentials"),
+            (r#"{"Url":"file:/a","Secret":"s"}"#, "Secret"),
+            (r#"{"Url":"exec:/a","Ca":"c"}"#, "Ca"),
+            (r#"{"Url":"http://a","Topics":["T",""]}"#, "Topics"),
+            (r#"{"Url":"http://a","Topics":["Vol*:gv1"]}"#, "Topics"),
+            (r#"{"Url":"http://a","Namespace":"team-*"}"#, "Namespace"),
+        ] {
+            let error = change(json).apply("w", None).unwrap_err().to_string();
+            assert!(error.starts_with(field), "{json}: {error}");
+        }
+        // What is stored already does not prevent other changes, or the same request again.
+        let stored = change(r#"{"Url":"http://a","GiveUpOn":[400]}"#).apply("w", None);
+        let moved = change(r#"{"Url":"file:/a"}"#).apply("w", Some(&stored.unwrap()));
+        let moved = moved.unwrap();
+        assert!(moved.warning().unwrap().starts_with("GiveUpOn"));
+        let again = change(r#"{"Url":"file:/a","GiveUpOn":[400]}"#);
+        assert!(again.apply("w", Some(&moved)).is_ok());
     }
 
     #[test]

@@ -35,6 +35,7 @@ async fn open(dir: &Path) -> Replica {
         node_id: 1,
         node_name: "n1".to_owned(),
         settings: None,
+        allow_downgrade: false,
         queue: QueueLimits::default(),
         disk: DiskLimits::default(),
         broker: BrokerConfig::default(),
@@ -855,10 +856,11 @@ async fn webhook_gets_only_what_its_creator_may_see() {
     put_policy("T").await;
     let mut change: WebhookChange =
         serde_json::from_value(json!({ "Url": receiver.url() })).unwrap();
-    change.creator = Some(Some(Creator {
+    let creator = Creator {
         policies: vec!["team".to_owned()],
         ..Creator::default()
-    }));
+    };
+    change.new_owner = Some((String::new(), Some(creator)));
     let now = Timestamp::from(SystemTime::now());
     let group = commands_to_register(&replica.state(), "w", change, true, now);
     propose(&replica, group.unwrap()).await;
@@ -883,6 +885,57 @@ async fn webhook_gets_only_what_its_creator_may_see() {
     })
     .await;
     assert_eq!(numbers(&receiver.accepted()), [3, 4, 7, 8]);
+    delivery.stop().await;
+    replica.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn selective_webhooks_search_a_long_history_once() {
+    const OTHERS: u64 = 20_000;
+    let dir = tempfile::tempdir().unwrap();
+    let replica = open(dir.path()).await;
+    for first in (1..=OTHERS).step_by(2_000) {
+        publish(&replica, "T", first..=first + 1_999).await;
+    }
+    let searched = replica.state().index;
+    publish(&replica, "T", 100_000..=100_000).await;
+    let unavailable = Action::Respond("503 Service Unavailable", "retry-after: 3600\r\n");
+    let receiver = Receiver::start([unavailable, Action::Respond("418 I'm a teapot", "")]).await;
+    let delivery = start(&replica);
+    let selective = json!({ "Url": receiver.url(), "From": "beginning", "GiveUpOn": [418],
+        "Filter": "Payload.n == 100000" });
+    register(&replica, "w", selective).await;
+    wait_until("the event fails", || {
+        find(&replica, "w").state() == WebhookState::Failing
+    })
+    .await;
+    // A retry begins at the event that failed.
+    assert_eq!(find(&replica, "w").progress.index, searched);
+
+    // A change ends the backoff.
+    register(&replica, "w", json!({})).await;
+    wait_until("the event is given up", || {
+        find(&replica, "w").dead_events == 1
+    })
+    .await;
+    let now = Timestamp::from(SystemTime::now());
+    let retry = commands_to_resolve_dead_letters(&replica.state(), "w", None, true, now);
+    propose(&replica, retry.unwrap().0).await;
+    wait_until("the lane of the dead letter ends", || {
+        replica.state().records("again/").count() == 0
+    })
+    .await;
+    assert_eq!(numbers(&receiver.accepted()), [100_000]);
+
+    // These lanes read every event, and send none.
+    let skipping =
+        json!({ "Url": receiver.url(), "From": "beginning", "Format": "gluster", "Lanes": 2 });
+    register(&replica, "g", skipping).await;
+    wait_until("all events are skipped", || {
+        find(&replica, "g").progress.index > searched
+    })
+    .await;
+    assert_eq!(receiver.requests().len(), 3);
     delivery.stop().await;
     replica.shutdown().await;
 }

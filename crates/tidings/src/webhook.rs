@@ -35,7 +35,7 @@ Examples:
 
 Events arrive in order and at least once. A repeated event has the same Webhook-Id.
 Private addresses, programs and files must be allowed in the configuration of the servers:
-delivery.allow, delivery.exec, delivery.files."
+delivery.allow, delivery.exec, delivery.files. Servers use a proxy only with delivery.proxy."
     )]
     Add(AddArgs),
     /// Change a webhook; options that are not given stay unchanged
@@ -45,6 +45,7 @@ Examples:
   tidings webhook mod ops --lanes 8 --timeout 5s
   tidings webhook mod ops --generate-secret --keep-old-secret 7d
   tidings webhook mod ops --secret ''
+  tidings webhook mod ops --owner self
 
 Delivery to a disabled webhook resumes after a change.")]
     Mod(ModArgs),

@@ -323,3 +323,118 @@ fn started_programs_do_not_get_the_agents_secrets() {
         assert!(!text.contains("TIDINGS_SERF"), "{text}");
     }
 }
+
+const DEV_FLAGS: [&str; 7] = [
+    "--dev",
+    "--http",
+    "127.0.0.1:0",
+    "--gossip",
+    "127.0.0.1:0",
+    "--serf-rpc",
+    "127.0.0.1:0",
+];
+
+/// Starts an agent with these variables.
+fn agent_with(dir: &tempfile::TempDir, variables: &[(&str, &str)]) -> Result<Agent, String> {
+    let agent = Agent::spawn_with_variables(&dir.path().join("data"), &DEV_FLAGS, variables)?;
+    agent.wait_until_ready();
+    Ok(agent)
+}
+
+/// Answers all requests with status 200 and this body. Returns its URL, and the first line of each request.
+fn answering(body: &'static str) -> (String, Arc<Mutex<Vec<String>>>) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let requests = Arc::<Mutex<Vec<String>>>::default();
+    let received = Arc::clone(&requests);
+    thread::spawn(move || {
+        for socket in listener.incoming().map_while(Result::ok) {
+            let mut lines = BufReader::new(&socket).lines().map_while(Result::ok);
+            received.lock().unwrap().extend(lines.next());
+            lines.find(String::is_empty);
+            let length = body.len();
+            let _ = write!(
+                &socket,
+                "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}"
+            );
+            // Closing with unread bytes would reset the connection.
+            lines.for_each(drop);
+        }
+    });
+    (url, requests)
+}
+
+#[test]
+fn proxy_of_the_environment_is_used_or_reported() {
+    let dir = tempfile::tempdir().unwrap();
+    let (proxy, proxied) = answering("");
+    let (receiver, direct) = answering("");
+    let variable = ("http_proxy", &*proxy);
+    let agent = agent_with(&dir, &[variable]).unwrap();
+    assert!(
+        agent.log().contains("http_proxy is set, but"),
+        "{}",
+        agent.log()
+    );
+    agent.ok(&["webhook", "add", &receiver, "--name", "w", "--topic", "T"]);
+    agent.ok(&["webhook", "test", "w"]);
+    agent.stop();
+
+    let setting = ("TIDINGS_DELIVERY_PROXY", "environment");
+    let agent = agent_with(&dir, &[variable, setting, ("NO_PROXY", "other.test")]).unwrap();
+    assert!(!agent.log().contains("is set, but"), "{}", agent.log());
+    agent.ok(&["webhook", "test", "w"]);
+    agent.stop();
+    assert_eq!(*direct.lock().unwrap(), ["POST / HTTP/1.1"]);
+    assert_eq!(
+        *proxied.lock().unwrap(),
+        [format!("POST {receiver}/ HTTP/1.1")]
+    );
+
+    let invalid = agent_with(
+        &dir,
+        &[("HTTPS_PROXY", "socks5://me:hush@127.0.0.1:1"), setting],
+    );
+    let error = invalid.err().unwrap();
+    assert!(
+        error.contains("HTTPS_PROXY must be") && !error.contains("hush"),
+        "{error}"
+    );
+}
+
+#[test]
+fn webhooks_follow_changes_of_the_systems_ca_certificates() {
+    let [dir, other_dir] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    for name in ["old", "new"] {
+        let mut init = real_agent::tidings();
+        init.args([
+            "tls",
+            "init",
+            "--dir",
+            &path(name),
+            "--server",
+            "s=127.0.0.1",
+        ]);
+        assert!(real_agent::output(&mut init).status.success());
+    }
+    let tls = [
+        ("TIDINGS_HTTP_TLS_CERT", &*path("new/s/cert.pem")),
+        ("TIDINGS_HTTP_TLS_KEY", &*path("new/s/key.pem")),
+    ];
+    let receiver = Agent::spawn_with_variables(other_dir.path(), &DEV_FLAGS, &tls).unwrap();
+    let agent = agent_with(&dir, &[("SSL_CERT_FILE", &path("old/ca.pem"))]).unwrap();
+    let url = format!("https://{}/", receiver.listen_address("http"));
+    agent.ok(&["webhook", "add", &url, "--name", "w", "--topic", "T"]);
+    let test = || {
+        let tested = agent.run(&["webhook", "test", "w", "--output", "json"]);
+        serde_json::from_slice::<Value>(&tested.stdout).unwrap()
+    };
+    let untrusted = test();
+    assert!(
+        untrusted["Error"].to_string().contains("certificate"),
+        "{untrusted}"
+    );
+    std::fs::copy(path("new/ca.pem"), path("old/ca.pem")).unwrap();
+    eventually("a response of the receiver", || test()["Status"].as_u64());
+}

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tidings_interop::{Agent, path_from_env, unused_ip};
 
-use crate::sinks::{await_error, deliver, start};
+use crate::sinks::{await_error, await_status, deliver, start};
 
 /// How long to wait, far longer than anything takes.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -71,6 +71,7 @@ impl Kafka {
              controller.listener.names=CONTROLLER\n\
              log.dirs={}\n\
              log.cleaner.dedupe.buffer.size=2097152\n\
+             quota.window.num=2\n\
              offsets.topic.replication.factor=1\n\
              auto.create.topics.enable=false\n",
             identity.display(),
@@ -140,6 +141,12 @@ impl Kafka {
             .map(|line| Ok(serde_json::from_slice(line)?))
             .collect()
     }
+}
+
+/// The number of messages in each partition.
+fn count_messages(kafka: &Kafka, topic: &str) -> Result<Vec<u64>> {
+    let counts = kafka.client(&["count", topic])?;
+    Ok(counts.iter().filter_map(Value::as_u64).collect())
 }
 
 impl Drop for Kafka {
@@ -290,4 +297,61 @@ fn kafka_topic_gets_all_events_in_order_despite_broker_crash() -> Result<()> {
     let repeats = count_repeats(&messages)?;
     ensure!(repeats <= BATCH, "{repeats} events were repeated");
     Ok(())
+}
+
+#[test]
+fn kafka_stores_each_event_once_despite_quota_rejections_and_new_partitions() -> Result<()> {
+    let mut kafka = Kafka::start()?;
+    let (agent, _folder) = start()?;
+    kafka.await_ready()?;
+    kafka.client(&["create", "events", "2", MESSAGE_LIMIT])?;
+    kafka.client(&["set-quota", "tidings", "50000"])?;
+    let event = |key: usize, bytes: usize| {
+        let payload = json!({ "text": "x".repeat(bytes) });
+        json!({ "Topic": "T", "Type": "A", "Key": format!("k{key}"), "Payload": payload })
+    };
+    let hundred: Vec<Value> = (0..100).map(|key| event(key, 2_000)).collect();
+    for _ in 0..3 {
+        agent.publish(&hundred)?;
+    }
+    // Each batch has 4 seconds of the quota, so the broker's pause is longer than the timeout.
+    let url = format!("kafka://{}/events", kafka.address);
+    let what = ["--name", "kafka", "--topic", "T", "--from", "beginning"];
+    let how = ["--batch", "100", "--timeout", "3s"];
+    let begin = Instant::now();
+    deliver(&agent, &[&[&*url], &what[..], &how[..]].concat())?;
+    let status = await_status(&agent, "kafka", |it| it["Taken"] == 300)?;
+    ensure!(
+        begin.elapsed() > Duration::from_secs(4),
+        "the quota did not apply"
+    );
+    let counts = count_messages(&kafka, "events")?;
+    ensure!(counts.iter().sum::<u64>() == 300, "{counts:?} {status}");
+
+    // While one partition rejects an event, the other stores later ones.
+    kafka.client(&["set-quota", "tidings", "1000000000"])?;
+    let mut events = vec![event(0, MESSAGE_BYTES_MAX)];
+    let twenty: Vec<Value> = (0..20).map(|key| event(key, 1)).collect();
+    events.extend_from_slice(&twenty);
+    agent.publish(&events)?;
+    await_status(&agent, "kafka", |it| {
+        it["Taken"] == 320 && it["GivenUp"] == 1
+    })?;
+
+    kafka.client(&["add-partitions", "events", "4"])?;
+    let (deadline, mut total) = (Instant::now() + TIMEOUT, 320);
+    loop {
+        agent.publish(&twenty)?;
+        total += 20;
+        await_status(&agent, "kafka", |it| it["Taken"] == total)?;
+        let counts = count_messages(&kafka, "events")?;
+        ensure!(counts.iter().sum::<u64>() == total, "{counts:?} of {total}");
+        if counts.len() == 4 && !counts.contains(&0) {
+            return Ok(());
+        }
+        ensure!(
+            Instant::now() < deadline,
+            "new partitions are unused: {counts:?}"
+        );
+    }
 }

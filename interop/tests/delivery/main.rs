@@ -2,6 +2,7 @@
 
 mod kafka;
 mod nats;
+mod owners;
 mod receiver;
 mod servers;
 mod signatures;

@@ -8,19 +8,23 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use nkeys::KeyPair;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tidings_interop::{Agent, installed_program, unused_ip};
 
-use crate::sinks::{await_error, deliver, start, webhook};
+use crate::sinks::{await_error, await_status, deliver, start, webhook};
 
 /// Path in Debian's package.
 const PROGRAM: &str = "/usr/sbin/nats-server";
 /// How long to wait, far longer than anything takes.
 const TIMEOUT: Duration = Duration::from_secs(60);
+const JETSTREAM: &str = "jetstream: enabled\n";
 const POLL: Duration = Duration::from_millis(20);
 
-/// A server with JetStream. Dropping it kills the process.
+/// A server, by default with JetStream. Dropping it kills the process.
 struct Nats {
     child: Child,
     ip: Ipv4Addr,
@@ -30,7 +34,12 @@ struct Nats {
 
 impl Nats {
     fn start() -> Result<Nats> {
+        Nats::start_with(JETSTREAM)
+    }
+
+    fn start_with(config: &str) -> Result<Nats> {
         let folder = tempfile::tempdir()?;
+        fs::write(folder.path().join("nats.conf"), config)?;
         // No other program can take the port before a restart.
         let ip = unused_ip();
         let child = Nats::launch(&folder, ip, "-1")?;
@@ -65,7 +74,9 @@ impl Nats {
 
     fn launch(folder: &TempDir, ip: Ipv4Addr, port: &str) -> Result<Child> {
         let child = Command::new(installed_program(PROGRAM)?)
-            .args(["-js", "-a", &ip.to_string(), "-p", port, "-sd"])
+            .arg("-c")
+            .arg(folder.path().join("nats.conf"))
+            .args(["-a", &ip.to_string(), "-p", port, "-sd"])
             .arg(folder.path())
             .arg("--ports_file_dir")
             .arg(folder.path())
@@ -289,5 +300,142 @@ fn nats_subscriber_gets_events_without_jetstream() -> Result<()> {
             number += 1;
         }
     }
+    Ok(())
+}
+
+#[test]
+fn event_above_max_payload_becomes_a_dead_letter() -> Result<()> {
+    let nats = Nats::start_with(&format!("{JETSTREAM}max_payload: 4096\n"))?;
+    let (agent, _folder) = start()?;
+    let stream = json!({ "name": "all", "subjects": ["events.>"] });
+    nats.request("STREAM.CREATE.all", &stream)?;
+    let event = |bytes| json!({ "Topic": "T", "Type": "A", "Payload": { "x": "x".repeat(bytes) } });
+    agent.publish(&[event(1), event(5_000), event(1)])?;
+    for name in ["received", "stored"] {
+        let url = format!("nats://{}/events.{name}", nats.address);
+        let option = format!("acknowledge={name}");
+        let what = ["--topic", "T", "--from", "beginning", "--batch", "10"];
+        deliver(
+            &agent,
+            &[&[&*url, "--name", name, "--option", &option], &what[..]].concat(),
+        )?;
+        await_status(&agent, name, |it| it["Taken"] == 2 && it["DeadEvents"] == 1)?;
+        await_error(&agent, name, "max_payload")?;
+    }
+    nats.await_messages(4)
+}
+
+#[test]
+fn nats_user_with_few_permissions_works_or_gets_the_permission_error() -> Result<()> {
+    let nats = Nats::start_with(&format!(
+        r#"{JETSTREAM}
+        no_auth_user: admin
+        authorization {{ users: [
+            {{ user: admin, password: a }}
+            {{ user: narrow, password: b, permissions: {{ publish: "events.>", subscribe: "_INBOX_own.>" }} }}
+            {{ user: deaf, password: c, permissions: {{ subscribe: {{ deny: ">" }} }} }}
+            {{ user: barred, password: d, permissions: {{ publish: {{ deny: "events.>" }} }} }}
+        ] }}"#
+    ))?;
+    let (agent, _folder) = start()?;
+    let stream = json!({ "name": "all", "subjects": ["events.>"] });
+    nats.request("STREAM.CREATE.all", &stream)?;
+    for (name, login, option) in [
+        ("stored", "narrow:b", "acknowledge=stored"),
+        ("narrow", "narrow:b", "acknowledge=received"),
+        ("deaf", "deaf:c", "acknowledge=received"),
+        ("barred", "barred:d", "acknowledge=received"),
+    ] {
+        let url = format!("nats://{login}@{}/events.{name}", nats.address);
+        deliver(
+            &agent,
+            &[&url, "--name", name, "--topic", "T", "--option", option],
+        )?;
+    }
+    publish(&agent, 0..5)?;
+    await_error(&agent, "stored", "no permission to subscribe to _INBOX.>")?;
+    await_error(&agent, "barred", "Permissions Violation for Publish")?;
+    for name in ["narrow", "deaf"] {
+        let status = await_status(&agent, name, |it| it["Taken"] == 5)?;
+        ensure!(status["LastError"].is_null(), "{status}");
+    }
+    // No event was sent whose acknowledgement could not arrive.
+    nats.await_messages(10)?;
+    let options = [
+        "--option",
+        "user=narrow",
+        "--option",
+        "inbox-prefix=_INBOX_own",
+    ];
+    webhook(&agent, &[&["mod", "stored"], &options[..]].concat())?;
+    await_status(&agent, "stored", |it| it["Taken"] == 5)?;
+    let barred = await_status(&agent, "barred", |_| true)?;
+    ensure!(barred["Taken"] == 0, "{barred}");
+    nats.await_messages(15)
+}
+
+/// A JWT of NATS for an operator, an account or a user, without limits.
+fn nats_jwt(kind: &str, subject: &KeyPair, issuer: &KeyPair) -> Result<String> {
+    let unlimited = json!({ "subs": -1, "data": -1, "payload": -1, "conn": -1 });
+    let mut nats = unlimited.clone();
+    (nats["type"], nats["version"], nats["limits"]) = (kind.into(), 2.into(), unlimited);
+    let claims =
+        json!({ "sub": subject.public_key(), "iss": issuer.public_key(), "iat": 1, "nats": nats });
+    let header = json!({ "typ": "JWT", "alg": "ed25519-nkey" });
+    let signed = [header, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string()));
+    let signed = signed.join(".");
+    let signature = URL_SAFE_NO_PAD.encode(issuer.sign(signed.as_bytes())?);
+    Ok(format!("{signed}.{signature}"))
+}
+
+#[test]
+fn nats_login_with_a_creds_file() -> Result<()> {
+    let (operator, account) = (KeyPair::new_operator(), KeyPair::new_account());
+    let nats = Nats::start_with(&format!(
+        "operator: {:?}\nresolver: MEMORY\nresolver_preload: {{ {}: {:?} }}\n",
+        nats_jwt("operator", &operator, &operator)?,
+        account.public_key(),
+        nats_jwt("account", &account, &operator)?,
+    ))?;
+    let (agent, folder) = start()?;
+    let user = KeyPair::new_user();
+    let path = folder.path().join("user.creds");
+    let write_creds = |account: &KeyPair| -> Result<()> {
+        let (jwt, seed) = (nats_jwt("user", &user, account)?, user.seed()?);
+        let text = format!(
+            "-----BEGIN NATS USER JWT-----\n{jwt}\n------END NATS USER JWT------\n\n\
+             -----BEGIN USER NKEY SEED-----\n{seed}\n------END USER NKEY SEED------"
+        );
+        Ok(fs::write(&path, text)?)
+    };
+    let url = format!("nats://{}/events", nats.address);
+    let creds = ["--creds", &path.to_string_lossy()];
+    let what = [
+        "--name",
+        "nats",
+        "--topic",
+        "T",
+        "--option",
+        "acknowledge=received",
+    ];
+    write_creds(&KeyPair::new_account())?;
+    deliver(&agent, &[&[&*url], &what[..], &creds[..]].concat())?;
+    publish(&agent, 0..3)?;
+    await_error(&agent, "nats", "authorization violation")?;
+    write_creds(&account)?;
+    let shown = webhook(
+        &agent,
+        &[&["mod", "nats", "--output", "json"], &creds[..]].concat(),
+    )?;
+    ensure!(
+        shown.contains("(set)") && !shown.contains(&user.seed()?),
+        "{shown}"
+    );
+    await_status(&agent, "nats", |it| it["Taken"] == 3)?;
+    let moved = webhook(
+        &agent,
+        &["mod", "nats", "--url", "nats://127.0.0.1:1/events"],
+    );
+    ensure!(moved.is_err_and(|error| error.to_string().contains("Credentials again")));
     Ok(())
 }

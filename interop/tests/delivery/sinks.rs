@@ -6,7 +6,7 @@ use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tidings_interop::{Agent, AgentOptions, tidings};
@@ -48,21 +48,24 @@ pub fn webhook(agent: &Agent, arguments: &[&str]) -> Result<String> {
 
 /// Waits until the last error of a webhook contains `part`.
 pub fn await_error(agent: &Agent, name: &str, part: &str) -> Result<()> {
+    let has_error = |status: &Value| {
+        let error = status["LastError"]["Error"].as_str();
+        error.is_some_and(|error| error.contains(part))
+    };
+    let found = await_status(agent, name, has_error).map(drop);
+    found.with_context(|| format!("no error contains {part:?}"))
+}
+
+/// Waits until the delivery status of a webhook fulfils a condition, and returns it.
+pub fn await_status(agent: &Agent, name: &str, is_met: impl Fn(&Value) -> bool) -> Result<Value> {
     let deadline = Instant::now() + TIMEOUT;
     loop {
         let answer = agent.get_json("/v1/deliveries")?;
         let mut all = answer["Deliveries"].as_array().into_iter().flatten();
-        let error = all
-            .find(|it| it["Name"] == name)
-            .map(|it| &it["LastError"]["Error"]);
-        let error = error.and_then(Value::as_str).unwrap_or_default();
-        if error.contains(part) {
-            return Ok(());
+        if let Some(status) = all.find(|it| it["Name"] == name && is_met(it)) {
+            return Ok(status.clone());
         }
-        ensure!(
-            Instant::now() < deadline,
-            "no error contains {part:?}: {answer}"
-        );
+        ensure!(Instant::now() < deadline, "waited for {name}: {answer}");
         sleep(Duration::from_millis(20));
     }
 }

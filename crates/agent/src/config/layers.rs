@@ -21,6 +21,8 @@ const LOOPBACK: [&str; 2] = ["127.0.0.0/8", "::1/128"];
 pub struct Layers {
     paths: Vec<PathBuf>,
     environment: Vec<(String, String)>,
+    /// `HTTPS_PROXY` and its like.
+    proxy_variables: BTreeMap<String, String>,
     flags: Vec<(&'static str, &'static str, String)>,
     dev: bool,
 }
@@ -67,13 +69,15 @@ impl Layers {
         self
     }
 
-    /// Adds the `TIDINGS_…` variables. A variable that matches no setting causes a warning.
+    /// Adds the `TIDINGS_…` variables, and those that name a proxy. A variable that matches no setting causes a warning.
     pub fn environment(mut self, variables: impl IntoIterator<Item = (String, String)>) -> Layers {
-        self.environment.extend(
-            variables
-                .into_iter()
-                .filter(|(name, _)| name.starts_with("TIDINGS_")),
-        );
+        for (name, value) in variables {
+            if name.starts_with("TIDINGS_") {
+                self.environment.push((name, value));
+            } else if name.to_ascii_uppercase().ends_with("_PROXY") {
+                self.proxy_variables.insert(name, value);
+            }
+        }
         self
     }
 
@@ -128,6 +132,15 @@ impl Layers {
             loading.config.serf.free_port_when_taken = !loading.origins.contains_key("serf.bind");
             loading.config.serf.free_rpc_port_when_taken =
                 !loading.origins.contains_key("serf.rpc_addr");
+        }
+        let variable = |name: &str| self.proxy_variables.get(name).cloned();
+        match loading.config.delivery.read_proxy_variables(variable) {
+            Ok(warning) => loading.warnings.extend(warning),
+            Err(sentence) => {
+                let origin = loading.origins.get("delivery.proxy");
+                let problem = origin.cloned().unwrap_or(Origin::Default).problem(sentence);
+                loading.problems.push(problem);
+            }
         }
         loading.finish()
     }

@@ -4,7 +4,7 @@ use tidings_timeline::StateView;
 
 use crate::grants::Grants;
 use crate::policy::{Level, Permission, Policy, Rights, Rule};
-use crate::token::{Creator, Token};
+use crate::token::Token;
 
 /// Prefix of the names of tokens' records. Stored in the timeline, so it must not change.
 pub const TOKEN_PREFIX: &str = "token/";
@@ -62,18 +62,6 @@ impl Token {
     /// Finds a token by its accessor ID.
     pub fn find(view: &StateView, accessor: &str) -> Option<Token> {
         serde_json::from_slice(&view.record(&token_record(accessor))?.value).ok()
-    }
-}
-
-impl Creator {
-    /// What this creator may see now: nothing once its token was revoked. An expired token still counts, because what
-    /// it has created should outlast it.
-    pub fn grants(&self, view: &StateView) -> Grants {
-        match self.accessor.is_empty() {
-            true => grants_of(view, &self.policies),
-            false => Token::find(view, &self.accessor)
-                .map_or_else(Grants::default, |token| grants_of(view, &token.policies)),
-        }
     }
 }
 

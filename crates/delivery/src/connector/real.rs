@@ -9,9 +9,12 @@ use std::time::Duration;
 use http::Uri;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::connect::dns::{GaiResolver, Name};
+use hyper_util::client::legacy::connect::proxy::Tunnel;
+use hyper_util::client::proxy::matcher::Intercept;
 use hyper_util::rt::TokioIo;
+use tidings_error_chain::error_chain;
 use tokio::net::TcpStream;
-use tower::Service;
+use tower::{Service, ServiceExt as _};
 
 use crate::allowed_networks::{AllowedNetworks, allowed_addresses};
 
@@ -34,15 +37,38 @@ struct Resolver {
 
 impl Connector {
     pub fn new(networks: AllowedNetworks) -> Connector {
-        let mut tcp = HttpConnector::new_with_resolver(Resolver {
+        let tcp = tcp_connector(Resolver {
             system: GaiResolver::new(),
             networks: networks.clone(),
         });
-        tcp.set_nodelay(true);
-        tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
-        tcp.enforce_http(false);
         Connector { tcp, networks }
     }
+}
+
+fn tcp_connector<R>(resolver: R) -> HttpConnector<R> {
+    let mut tcp = HttpConnector::new_with_resolver(resolver);
+    tcp.set_nodelay(true);
+    tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
+    tcp.enforce_http(false);
+    tcp
+}
+
+/// Connects to a proxy. For `https://`, asks it for a tunnel to the target. Other requests go to the proxy itself,
+/// because most proxies allow tunnels to port 443 only.
+async fn connect_to_proxy(proxy: Intercept, target: Uri) -> Result<TokioIo<TcpStream>, String> {
+    let (tcp, address) = (tcp_connector(GaiResolver::new()), proxy.uri().clone());
+    let connected = match target.scheme_str() {
+        Some("https") => {
+            let mut tunnel = Tunnel::new(address, tcp);
+            if let Some(authorization) = proxy.basic_auth() {
+                tunnel = tunnel.with_auth(authorization.clone());
+            }
+            tunnel.oneshot(target).await.map_err(|it| error_chain(&it))
+        }
+        _ => tcp.oneshot(address).await.map_err(|it| error_chain(&it)),
+    };
+    // The URI has no password.
+    connected.map_err(|error| format!("cannot connect through the proxy {}: {error}", proxy.uri()))
 }
 
 impl Service<Uri> for Connector {
@@ -55,6 +81,13 @@ impl Service<Uri> for Connector {
     }
 
     fn call(&mut self, uri: Uri) -> Self::Future {
+        if let Some(proxy) = self.networks.proxy_for(&uri) {
+            let networks = self.networks.clone();
+            return Box::pin(async move {
+                networks.check_proxied(&uri).await?;
+                Ok(connect_to_proxy(proxy, uri).await?)
+            });
+        }
         // The resolver is not called for hosts that are IP addresses.
         let host = uri.host().unwrap_or_default();
         let address = host.trim_matches(['[', ']']).parse::<IpAddr>();

@@ -1,5 +1,3 @@
-use url::Host;
-
 use crate::network_url::parse_network_url;
 use crate::webhook::Webhook;
 
@@ -20,6 +18,14 @@ pub(super) enum Markup {
     Markdown,
 }
 
+/// Whether the URL has a host of Slack.
+pub(crate) fn is_slack_url(url: &str) -> bool {
+    parse_network_url(url).is_ok_and(|url| {
+        let host = format!(".{}", url.host_str().unwrap_or_default());
+        host.ends_with(".slack.com") || host.ends_with(".slack-gov.com")
+    })
+}
+
 impl Markup {
     /// The markup that a webhook needs: Slack's for hosts of Slack.
     ///
@@ -30,18 +36,8 @@ impl Markup {
             Some("slack") => Ok(Markup::Slack),
             Some("markdown") => Ok(Markup::Markdown),
             Some(_) => Err("the option markup must be slack or markdown".to_owned()),
-            None => {
-                let url = parse_network_url(&webhook.url).ok();
-                let host = url.as_ref().and_then(|url| url.host());
-                let is_slack = |host: &str| {
-                    let domains = [".slack.com", ".slack-gov.com"];
-                    domains.iter().any(|domain| host.ends_with(domain))
-                };
-                match host {
-                    Some(Host::Domain(host)) if is_slack(host) => Ok(Markup::Slack),
-                    _ => Ok(Markup::Markdown),
-                }
-            }
+            None if is_slack_url(&webhook.url) => Ok(Markup::Slack),
+            None => Ok(Markup::Markdown),
         }
     }
 

@@ -21,6 +21,7 @@ use tidings_event::{FrameView, Timestamp};
 use crate::webhook::{Format, Webhook};
 
 pub(crate) use encoder::{EncodeOutcome, EncodedEvent, Encoder};
+pub(crate) use markup::is_slack_url;
 
 impl Format {
     /// Creates the encoder of a webhook.

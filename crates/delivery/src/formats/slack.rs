@@ -12,8 +12,9 @@ use super::encoder::{EncodeOutcome, Encoder};
 use super::markup::{MARKUP, Markup};
 use crate::webhook::Webhook;
 
+const CHANNEL: &str = "channel";
 /// Names of the options.
-pub(super) const OPTIONS: &[&str] = &[MARKUP];
+pub(super) const OPTIONS: &[&str] = &[CHANNEL, MARKUP];
 
 /// Limit of payload fields in a message.
 const FIELDS_MAX: usize = 12;
@@ -21,6 +22,8 @@ const FIELDS_MAX: usize = 12;
 /// Encodes events as chat messages.
 pub(super) struct ChatEncoder {
     markup: Markup,
+    /// Slack's API needs it; the URL of an incoming webhook implies it.
+    channel: Option<String>,
 }
 
 impl ChatEncoder {
@@ -28,14 +31,18 @@ impl ChatEncoder {
     /// The options are invalid. The error is a sentence.
     pub fn new(webhook: &Webhook) -> Result<ChatEncoder, String> {
         let markup = Markup::of(webhook)?;
-        Ok(ChatEncoder { markup })
+        let channel = webhook.options.get(CHANNEL).cloned();
+        Ok(ChatEncoder { markup, channel })
     }
 }
 
 impl Encoder for ChatEncoder {
     fn event(&self, event: &EventView<'_>, _line: &Bytes) -> EncodeOutcome {
         // Without previews: the chat service must not fetch URLs from events.
-        let message = json!({ "text": text(event, self.markup), "unfurl_links": false, "unfurl_media": false });
+        let mut message = json!({ "text": text(event, self.markup), "unfurl_links": false, "unfurl_media": false });
+        if let Some(channel) = &self.channel {
+            message["channel"] = channel.as_str().into();
+        }
         EncodeOutcome::Encoded(Bytes::from(message.to_string()).into())
     }
 
@@ -165,6 +172,7 @@ mod tests {
     fn markup_follows_from_the_host() {
         for (url, text) in [
             ("https://hooks.slack.com/services/T0/B0/X", "*A* k (T)"),
+            ("https://slack.com/api/chat.postMessage", "*A* k (T)"),
             ("https://chat.example/hooks/x", "**A** k (T)"),
         ] {
             let change = json!({ "Url": url, "Format": "slack" });
@@ -174,6 +182,13 @@ mod tests {
         }
         let event = json!({ "Topic": "T", "Type": "A", "Key": "*k*", "Node": "" });
         assert_eq!(message_in("slack", event), "*A* *k* (T)");
+    }
+
+    #[test]
+    fn message_names_its_channel() {
+        let change = json!({ "Format": "slack", "Options": { "channel": "C1" } });
+        let body = encoded_event(change, json!({ "Topic": "T", "Type": "A" }));
+        assert!(body.contains(r#""channel":"C1""#), "{body}");
     }
 
     #[test]

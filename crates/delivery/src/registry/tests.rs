@@ -174,3 +174,39 @@ fn stored_dead_letters_keep_their_released_form() {
         r#"{"LastId":2,"Lost":0,"Letters":[{"Id":1,"First":{"Index":3,"Ordinal":4},"Last":{"Index":3,"Ordinal":4},"Events":1,"Since":"1970-01-01T00:00:06.000000Z","Until":"1970-01-01T00:00:06.000000Z","Reason":"it is down"},{"Id":2,"First":{"Index":5,"Ordinal":4},"Last":{"Index":5,"Ordinal":4},"Events":1,"Since":"1970-01-01T00:00:06.000000Z","Until":"1970-01-01T00:00:06.000000Z","Reason":"it is down","Share":{"Number":1,"Of":2}}]}"#,
     );
 }
+
+#[test]
+fn retries_of_dead_letters_have_a_limit() {
+    let mut timeline = StateMachine::new(Settings::default());
+    let mut apply = |group: CommandGroup| {
+        let groups = vec![group.into_bytes()];
+        timeline
+            .apply(&Batch {
+                time: time(0),
+                groups,
+            })
+            .unwrap();
+        timeline.view()
+    };
+    let change = serde_json::from_str(r#"{"Url":"http://a"}"#).unwrap();
+    let empty = StateMachine::new(Settings::default()).view();
+    let mut view = apply(commands_to_register(&empty, "w", change, true, time(0)).unwrap());
+    for number in 0..=RESENDS_MAX {
+        let mut dead = dead_letters(&view, "w");
+        let letter = DeadLetter::new(
+            position(1, number),
+            KeyShare::default(),
+            String::new(),
+            time(0),
+        );
+        dead.add(None, &letter);
+        let mut group = CommandGroup::new();
+        push_dead_letters(&mut group, &view, "w", &dead).unwrap();
+        view = apply(group);
+        match commands_to_resolve_dead_letters(&view, "w", None, true, time(0)) {
+            Ok((group, _)) => view = apply(group),
+            Err(error) => assert!(matches!(error, RegisterError::TooManyResends)),
+        }
+    }
+    assert_eq!(view.records(RETRY_RECORDS).count(), RESENDS_MAX);
+}

@@ -5,7 +5,7 @@
 //! 1. Add a directory here: `target.rs` parses the URL and the options, `mod.rs` implements [`Sink`], and `tests.rs`
 //!    tests both.
 //! 2. Add a variant to [`SinkKind`], with its URL scheme.
-//! 3. Add the variant to [`SinkKind::options`], [`check`], [`rejection_reason`] and [`Sinks::open`].
+//! 3. Add the variant to [`SinkKind::options`], [`check`], [`unused_settings()`], [`rejection_reason`] and [`Sinks::open`].
 //!
 //! A sink only sends events and reports the result. Order, retries, dead letters and progress are handled by the
 //! `Dispatcher`, in the same way for all sinks.
@@ -16,6 +16,7 @@ mod http;
 mod kafka;
 mod nats;
 mod sink;
+mod unused_settings;
 
 use std::future::ready;
 use std::time::SystemTime;
@@ -30,11 +31,12 @@ use crate::formats::encode_test;
 use crate::network_url::{UrlLogin, parse_network_url};
 use crate::outgoing_event::OutgoingEvent;
 use crate::send_report::SendReport;
-use crate::tls;
-use crate::webhook::{Secret, Webhook, WebhookError};
+use crate::tls::SinkTls;
+use crate::webhook::{Secret, Tls, Webhook, WebhookError};
 
 use sink::SendFuture;
 pub(crate) use sink::Sink;
+pub(crate) use unused_settings::{UnusedSetting, unused_settings};
 
 /// The kind of a sink, which follows from the URL scheme.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,7 +59,8 @@ pub struct Sinks {
     networks: AllowedNetworks,
     paths: AllowedPaths,
     /// Shared by all webhooks without their own certificates.
-    dialer: http::Dialer,
+    tls: SinkTls,
+    connection_limit: http::ConnectionLimit,
 }
 
 /// Replaces a sink that cannot be opened. It fails to send, with the reason.
@@ -135,7 +138,13 @@ pub(crate) async fn rejection_reason(
     match SinkKind::of(&webhook.url).ok()? {
         SinkKind::Exec => return exec::ExecSink::new(webhook, paths).err(),
         SinkKind::File => return file::FileSink::new(webhook, paths).err(),
-        SinkKind::Http | SinkKind::Nats | SinkKind::Kafka => {}
+        SinkKind::Http => {
+            let uri = http::request_uri(&webhook.url).ok()?;
+            if networks.proxy_for(&uri).is_some() {
+                return networks.check_proxied(&uri).await.err();
+            }
+        }
+        SinkKind::Nats | SinkKind::Kafka => {}
     }
     for address in addresses(webhook) {
         if let Some(reason) = networks.rejection_reason(&address).await {
@@ -179,14 +188,13 @@ pub(crate) fn addresses(webhook: &Webhook) -> Vec<String> {
 }
 
 impl Sinks {
-    /// Reads the system's CA certificates. Sinks can use only the destinations that `networks` and `paths` allow.
+    /// Sinks can use only the destinations that `networks` and `paths` allow.
     pub fn new(networks: AllowedNetworks, paths: AllowedPaths) -> Sinks {
-        let limit = http::ConnectionLimit::of_process();
-        let dialer = http::Dialer::new(&networks, tls::default_config(), limit);
         Sinks {
             networks,
             paths,
-            dialer,
+            tls: SinkTls::new(&Tls::default()),
+            connection_limit: http::ConnectionLimit::of_process(),
         }
     }
 
@@ -197,21 +205,19 @@ impl Sinks {
     }
 
     fn try_open(&self, webhook: &Webhook) -> Result<Box<dyn Sink>, String> {
+        let tls = match webhook.tls.is_default() {
+            true => self.tls.clone(),
+            false => SinkTls::new(&webhook.tls),
+        };
         Ok(match SinkKind::of(&webhook.url)? {
             SinkKind::Http => {
-                let dialer = match webhook.tls.is_default() {
-                    true => self.dialer.clone(),
-                    false => {
-                        let tls = tls::webhook_config(&webhook.tls)?;
-                        self.dialer.with_tls(&self.networks, tls)
-                    }
-                };
+                let dialer = http::Dialer::new(&self.networks, tls, self.connection_limit.clone());
                 Box::new(http::HttpSink::new(dialer, webhook)?)
             }
             SinkKind::Exec => Box::new(exec::ExecSink::new(webhook, &self.paths)?),
             SinkKind::File => Box::new(file::FileSink::new(webhook, &self.paths)?),
-            SinkKind::Nats => Box::new(nats::NatsSink::new(webhook, &self.networks)?),
-            SinkKind::Kafka => Box::new(kafka::KafkaSink::new(webhook, &self.networks)?),
+            SinkKind::Nats => Box::new(nats::NatsSink::new(webhook, &self.networks, tls)?),
+            SinkKind::Kafka => Box::new(kafka::KafkaSink::new(webhook, &self.networks, tls)?),
         })
     }
 

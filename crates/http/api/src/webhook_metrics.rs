@@ -126,6 +126,11 @@ fn append(view: &StateView, text: &mut Exposition) {
             |one, _, _| u64::from(one.state() == WebhookState::Paused),
         ),
         (
+            "tidings_webhook_owner_lacks_access",
+            "1 while the webhook is paused because its owner has no access.",
+            |one, _, _| u64::from(one.owner.problem.is_some() && !one.webhook.paused),
+        ),
+        (
             "tidings_webhook_breaker_open",
             "1 while delivery is suspended because the webhook's host does not respond.",
             |one, _, _| u64::from(one.breaker() != BreakerState::Closed),

@@ -6,7 +6,7 @@ use axum::extract::{Path, RawQuery, Request};
 use axum::response::Response;
 use http::StatusCode;
 use serde_json::{Value, json};
-use tidings_access::{Creator, Level, Right};
+use tidings_access::{Creator, Level, Right, Token};
 use tidings_delivery::{
     Attempt, DeadLetter, ReceiverResponse, RegisterError, RegisteredWebhook, Webhook,
     WebhookChange, WebhookTest, WebhookTestResult, commands_to_register, commands_to_remove,
@@ -94,9 +94,7 @@ pub(crate) async fn put(
     for _ in 0..ATTEMPTS_MAX {
         let view = read_latest_state(&app).await?;
         let before = existing(&view, &caller, &name)?;
-        // Changes by a caller with limited permissions must not give it events that only the creator may see.
-        let is_kept = before.is_some() && caller.identity().grants.is_unlimited();
-        change.creator = (!is_kept).then(|| caller.identity().creator.clone());
+        change.new_owner = new_owner(&view, &caller, change.owner.as_deref(), before.as_ref())?;
         // A URL was given, which takes longer to find.
         let name = before.map_or_else(|| name.clone(), |before| before.webhook.name);
         let group = commands_to_register(
@@ -113,7 +111,7 @@ pub(crate) async fn put(
             info!(webhook = changed.webhook.name, "added or changed a webhook");
             let mut description = changed.describe(view.index);
             let rejection = app.config.delivery.rejection_reason(&changed.webhook).await;
-            let warnings = rejection.into_iter().chain(changed.webhook.warning());
+            let warnings = rejection.into_iter().chain(changed.warning());
             let warnings: Vec<String> = warnings.collect();
             if !warnings.is_empty() {
                 description["Warning"] = warnings.join("; ").into();
@@ -124,6 +122,55 @@ pub(crate) async fn put(
         new_only &= results.first() != Some(&CommandResult::Applied(Outcome::Done));
     }
     Err(keeps_changing())
+}
+
+/// The owner of a webhook after a change, as [`WebhookChange::new_owner`]; `None` if it stays the same.
+fn new_owner(
+    view: &StateView,
+    caller: &Caller,
+    requested: Option<&str>,
+    before: Option<&RegisteredWebhook>,
+) -> Result<Option<(String, Option<Creator>)>, ApiError> {
+    let identity = caller.identity();
+    let own = || Some((identity.accessor.clone(), identity.creator.clone()));
+    match (requested, before) {
+        (Some(accessor), _) if accessor != "self" && accessor != identity.accessor => {
+            token_as_owner(view, caller, accessor).map(Some)
+        }
+        // An administrator's change must not send all events to a team's receiver.
+        (None, Some(before)) if identity.grants.is_unlimited() => {
+            let owner = &before.owner;
+            let takes_over = owner.problem.is_some() && owner.reads_everything();
+            Ok(takes_over.then(own).flatten())
+        }
+        // A team's change must not give it events that only the previous owner may see.
+        _ => Ok(own()),
+    }
+}
+
+fn token_as_owner(
+    view: &StateView,
+    caller: &Caller,
+    accessor: &str,
+) -> Result<(String, Option<Creator>), ApiError> {
+    if !caller.has_right(Right::Access, Level::Write) {
+        return Err(ApiError::bad_request(
+            "webhook_invalid",
+            "only those who manage access may name another Owner than \"self\": change the webhook with the new owner's token",
+        ));
+    }
+    // The error does not repeat the text, which could be the token's secret.
+    let token = Token::find(view, accessor).ok_or_else(|| {
+        ApiError::bad_request(
+            "webhook_invalid",
+            "Owner is neither \"self\" nor the accessor ID of a token: GET /v1/tokens lists them",
+        )
+    })?;
+    let creator = Creator {
+        accessor: accessor.to_owned(),
+        policies: token.policies,
+    };
+    Ok((accessor.to_owned(), Some(creator)))
 }
 
 /// `DELETE /v1/webhooks/{name}`.
@@ -552,7 +599,9 @@ fn keeps_changing() -> ApiError {
 impl From<RegisterError> for ApiError {
     fn from(error: RegisterError) -> ApiError {
         let (status, code) = match error {
-            RegisterError::Webhook(_) => (StatusCode::BAD_REQUEST, "webhook_invalid"),
+            RegisterError::Webhook(_) | RegisterError::OwnerLacksAccess { .. } => {
+                (StatusCode::BAD_REQUEST, "webhook_invalid")
+            }
             RegisterError::Unknown { .. } => (StatusCode::NOT_FOUND, "no_webhook"),
             RegisterError::NoLetter { .. } => (StatusCode::NOT_FOUND, "no_dead_letter"),
             RegisterError::NoAttempt { .. } => (StatusCode::NOT_FOUND, "no_attempt"),

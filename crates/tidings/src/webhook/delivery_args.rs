@@ -44,6 +44,9 @@ pub struct DeliveryArgs {
     /// removes it. For NATS and Kafka, the password
     #[arg(long, value_name = "SECRET")]
     pub secret: Option<String>,
+    /// For NATS: .creds file with the user's JWT and key; '' removes it
+    #[arg(long, value_name = "FILE")]
+    pub creds: Option<String>,
     /// Generate the secret, and print it once
     #[arg(long, conflicts_with = "secret")]
     pub generate_secret: bool,
@@ -87,6 +90,9 @@ pub struct DeliveryArgs {
     /// letter; 0: as after other errors [default: 3]
     #[arg(long, value_name = "TRIES")]
     pub give_up_tries: Option<u32>,
+    /// Whose permissions select the events: self, or the accessor ID of a token
+    #[arg(long, value_name = "OWNER")]
+    pub owner: Option<String>,
     /// Where to start: now, beginning, snapshot (the current state, then its changes), an index, a time such
     /// as 2026-11-22T07:45:00Z, or how long ago, such as 1h
     #[arg(long, visible_alias = "since", value_name = "WHERE")]
@@ -150,6 +156,7 @@ impl DeliveryArgs {
         add("BearerToken", read_secret(self.bearer_token.as_deref())?);
         add("Authorization", read_secret(self.authorization.as_deref())?);
         add("Secret", self.new_secret()?);
+        add("Credentials", read_file(self.creds.as_deref())?);
         add("KeepOldSecretS", self.keep_old_secret.map(whole_seconds));
         add("Headers", pairs(&self.headers, or_null));
         add("Ca", read_file(self.ca.as_deref())?);
@@ -163,6 +170,7 @@ impl DeliveryArgs {
         add("GiveUpAfterS", self.give_up_after.map(whole_seconds));
         add("GiveUpOn", non_empty(&self.give_up_on));
         add("GiveUpTries", self.give_up_tries.map(Value::from));
+        add("Owner", self.owner.as_deref().map(Value::from));
         add("From", self.from.as_deref().map(start_position));
         Ok(Value::Object(change))
     }

@@ -38,13 +38,17 @@ pub fn all(response: &Value, terminal: TerminalStyle) -> String {
                 number(&webhook["Lag"]),
                 text(&webhook["Format"]),
                 text(&webhook["Url"]),
+                owner(&webhook["Owner"]).unwrap_or_else(|| "-".to_owned()),
             ]
         })
         .collect();
     if rows.is_empty() {
         return "There are no webhooks. Add one with: tidings webhook add URL\n".to_owned();
     }
-    let mut shown = table(&["NAME", "STATE", "BEHIND", "FORMAT", "URL"], &rows);
+    let mut shown = table(
+        &["NAME", "STATE", "BEHIND", "FORMAT", "URL", "OWNER"],
+        &rows,
+    );
     for webhook in webhooks.into_iter().flatten() {
         if let Some(warning) = webhook["Warning"].as_str() {
             // Writing to a String cannot fail.
@@ -63,6 +67,7 @@ pub fn one(webhook: &Value, terminal: TerminalStyle) -> String {
     );
     for (field, label) in [
         ("Url", "url"),
+        ("Owner", "owner"),
         ("Format", "format"),
         ("Options", "options"),
         ("Topics", "topics"),
@@ -71,6 +76,7 @@ pub fn one(webhook: &Value, terminal: TerminalStyle) -> String {
         ("BearerToken", "bearer token"),
         ("Authorization", "authorization"),
         ("Secret", "secret"),
+        ("Credentials", "credentials"),
         ("OldSecretUntil", "old secret ends"),
         ("Headers", "headers"),
         ("Ca", "ca"),
@@ -100,12 +106,21 @@ pub fn one(webhook: &Value, terminal: TerminalStyle) -> String {
     text + &problems(webhook, &name)
 }
 
+/// The owner of a webhook, with the name of its token. `None` if the server is of an earlier version.
+fn owner(owner: &Value) -> Option<String> {
+    let given = |field: &str| owner[field].as_str().filter(|text| !text.is_empty());
+    let id = given("Accessor").or(given("Kind"))?;
+    let shown = given("Name").map_or_else(|| id.to_owned(), |name| format!("{id} ({name})"));
+    Some(printable(&shown).into_owned())
+}
+
 /// The text of a field; `None` if it has its usual value.
 fn value(field: &str, value: &Value) -> Option<String> {
     let texts =
         |all: Vec<String>| (!all.is_empty()).then(|| printable(&all.join(", ")).into_owned());
     match value {
         Value::Null => None,
+        _ if field == "Owner" => owner(value),
         Value::Array(all) if all.is_empty() && field == "Topics" => Some("all".to_owned()),
         Value::Array(all) => {
             let text = |value: &Value| value.as_str().map_or(value.to_string(), str::to_owned);
@@ -353,11 +368,11 @@ mod tests {
     #[test]
     fn webhooks_are_listed_as_a_table() {
         let response = json!({ "Webhooks": [{ "Name": "ops", "State": "failing", "Lag": 1234,
-            "Format": "event", "Url": "http://a/\u{1b}" }] });
+            "Format": "event", "Url": "http://a/\u{1b}", "Owner": { "Accessor": "01K", "Name": "ci" } }] });
         assert_eq!(
             all(&response, TerminalStyle::PLAIN),
-            "NAME  STATE    BEHIND  FORMAT  URL\n\
-             ops   failing  1,234   event   http://a/\\u{1b}\n"
+            "NAME  STATE    BEHIND  FORMAT  URL              OWNER\n\
+             ops   failing  1,234   event   http://a/\\u{1b}  01K (ci)\n"
         );
     }
 

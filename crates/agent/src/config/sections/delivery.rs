@@ -1,7 +1,12 @@
 use std::path::Path;
 
-use crate::config::formats::List;
-use crate::config::setting::{Field, Section, Setting};
+use tidings_delivery::{AllowedNetworks, OutgoingProxy};
+
+use crate::config::formats::{List, OrOff, Text, ValueFormat};
+use crate::config::setting::{Field, RawValue, Section, Setting};
+
+/// The value of `delivery.proxy` that stands for the usual variables.
+const ENVIRONMENT: &str = "environment";
 
 /// `[delivery]`: what this server may access to deliver events.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -12,6 +17,85 @@ pub struct DeliveryConfig {
     pub exec: Vec<String>,
     /// Directories below which files may be written.
     pub files: Vec<String>,
+    /// URL of the proxy for webhooks and the keys of issuers, or `environment`.
+    pub proxy: Option<String>,
+    /// Domains, addresses and networks that are reached without the proxy.
+    pub no_proxy: Vec<String>,
+    /// Domains whose names only the proxy can resolve.
+    pub proxy_resolves: Vec<String>,
+    /// The proxies that the variables name, if `proxy` is `environment`. Not a setting.
+    pub proxy_of_environment: Option<OutgoingProxy>,
+}
+
+impl DeliveryConfig {
+    /// Reads the variables that name a proxy. Returns a warning if they and `proxy` do not fit together.
+    ///
+    /// # Errors
+    /// A variable that is needed is invalid. The error is a sentence.
+    pub(crate) fn read_proxy_variables(
+        &mut self,
+        variable: impl Fn(&str) -> Option<String>,
+    ) -> Result<Option<String>, String> {
+        let in_use = OutgoingProxy::variable_in_use(&variable);
+        if self.proxy.as_deref() == Some(ENVIRONMENT) {
+            self.proxy_of_environment = Some(OutgoingProxy::from_environment(variable)?);
+            let warning = "delivery.proxy is \"environment\", but neither HTTPS_PROXY, HTTP_PROXY nor ALL_PROXY is \
+                           set: no proxy is used";
+            return Ok(in_use.is_none().then(|| warning.to_owned()));
+        }
+        Ok(in_use.map(|name| {
+            format!(
+                "environment variable {name} is set, but the agent does not use it: for webhooks and the keys of \
+                 issuers, set delivery.proxy = \"environment\" on the servers"
+            )
+        }))
+    }
+
+    /// The proxy that the settings and the variables describe.
+    pub(crate) fn outgoing_proxy(&self) -> Option<OutgoingProxy> {
+        let proxy = match self.proxy.as_deref()? {
+            ENVIRONMENT => self.proxy_of_environment.clone()?,
+            // The configuration only contains a valid URL.
+            url => OutgoingProxy::new(url).ok()?,
+        };
+        Some(proxy.except(&self.no_proxy).resolving(&self.proxy_resolves))
+    }
+}
+
+/// The URL of a proxy, or `environment`.
+struct Proxy;
+
+impl ValueFormat<String> for Proxy {
+    fn parse(&self, raw: &RawValue) -> Result<String, String> {
+        let text: String = Text.parse(raw)?;
+        // Otherwise a misspelt word would count as a host name.
+        if text != ENVIRONMENT && !text.contains(':') {
+            return Err(format!(
+                "must be a URL such as \"http://proxy.example:3128\", \"{ENVIRONMENT}\" or \"off\""
+            ));
+        }
+        OutgoingProxy::new(&text)?;
+        Ok(text)
+    }
+
+    fn to_toml(&self, value: &String) -> String {
+        Text.to_toml(value)
+    }
+
+    fn accepted_values(&self) -> String {
+        format!("`http://HOST:PORT`, `http://USER:PASSWORD@HOST:PORT`, `\"{ENVIRONMENT}\"`")
+    }
+
+    fn is_secret(&self, value: &String) -> bool {
+        value.contains('@')
+    }
+}
+
+/// Whether a text is `*`, or a domain that may begin with `.` or `*.`.
+fn is_domain(text: &str) -> bool {
+    let name = text.strip_prefix("*.").unwrap_or(text);
+    let is_name_byte = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
+    text == "*" || !name.is_empty() && name.bytes().all(is_name_byte)
 }
 
 pub(super) static SECTION: Section = Section {
@@ -26,7 +110,7 @@ pub(super) static SECTION: Section = Section {
                 List {
                     what: "IP addresses and networks",
                     example: "10.0.0.0/8",
-                    is_valid: |text| tidings_delivery::AllowedNetworks::parse([text]).is_some(),
+                    is_valid: |text| AllowedNetworks::parse([text]).is_some(),
                 },
             ),
             "Addresses and networks of webhooks that are allowed in addition to the public \
@@ -58,6 +142,39 @@ pub(super) static SECTION: Section = Section {
                 },
             ),
             "Directories below which events may be written to files (`file:`).",
+        ),
+        Setting::new(
+            "delivery.proxy",
+            &Field::new(|c| &mut c.delivery.proxy, OrOff(Proxy)),
+            "HTTP proxy for webhooks and for the keys of issuers (`JwksUrl`). `\"environment\"` uses \
+             the variables `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY`, also in lower \
+             case. `delivery.allow` still applies to webhooks. NATS and Kafka are reached directly.",
+        ),
+        Setting::new(
+            "delivery.no_proxy",
+            &Field::new(
+                |c| &mut c.delivery.no_proxy,
+                List {
+                    what: "domains, IP addresses and networks",
+                    example: "corp.example",
+                    is_valid: |text| is_domain(text) || AllowedNetworks::parse([text]).is_some(),
+                },
+            ),
+            "Hosts that are reached without the proxy. A domain includes its subdomains. Addresses \
+             and networks apply to URLs that contain an address.",
+        ),
+        Setting::new(
+            "delivery.proxy_resolves",
+            &Field::new(
+                |c| &mut c.delivery.proxy_resolves,
+                List {
+                    what: "domains",
+                    example: "slack.com",
+                    is_valid: is_domain,
+                },
+            ),
+            "Domains whose names only the proxy can resolve, or `*` for all. This server cannot \
+             check their addresses against `delivery.allow`, so the proxy has to.",
         ),
     ],
 };

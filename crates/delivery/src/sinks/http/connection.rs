@@ -9,23 +9,23 @@ use std::pin::{Pin, pin};
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::HOST;
+use http::header::{HOST, PROXY_AUTHORIZATION};
 use http::{HeaderValue, Request, Response, Uri};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use hyper::client::conn::{http1, http2};
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
+use hyper_rustls::HttpsConnectorBuilder;
 use hyper_util::client::legacy::connect::Connection as _;
 use hyper_util::rt::TokioExecutor;
 use tidings_platform::BusyPoll;
 use tokio::time::Instant;
-use tokio_rustls::rustls::ClientConfig;
 use tower::ServiceExt as _;
 
 use super::connection_limit::ConnectionLimit;
 use super::{RESPONSE_BYTES_MAX, error_chain};
 use crate::allowed_networks::AllowedNetworks;
 use crate::connector::Connector;
+use crate::tls::{self, SinkTls};
 
 /// How long an idle connection stays open.
 const IDLE_MAX: Duration = Duration::from_secs(60);
@@ -33,7 +33,8 @@ const IDLE_MAX: Duration = Duration::from_secs(60);
 /// Connects to webhooks. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Dialer {
-    connector: HttpsConnector<Connector>,
+    networks: AllowedNetworks,
+    tls: SinkTls,
     pub(super) limit: ConnectionLimit,
 }
 
@@ -53,25 +54,21 @@ enum Requests {
         sender: http1::SendRequest<Full<Bytes>>,
         /// Value of the header `Host`. HTTP/1.1 requests contain it and the path instead of the URL.
         host: HeaderValue,
+        /// The path, or the whole URL for a proxy.
         path: Uri,
+        proxy_authorization: Option<HeaderValue>,
     },
     Http2(http2::SendRequest<Full<Bytes>>),
 }
 
 impl Dialer {
     /// `networks` restricts the destinations, `tls` sets the trusted CA certificates.
-    pub fn new(networks: &AllowedNetworks, tls: ClientConfig, limit: ConnectionLimit) -> Dialer {
-        let connector = HttpsConnectorBuilder::new()
-            .with_tls_config(tls)
-            .https_or_http()
-            .enable_all_versions()
-            .wrap_connector(Connector::new(networks.clone()));
-        Dialer { connector, limit }
-    }
-
-    /// Like this one, with other certificates.
-    pub fn with_tls(&self, networks: &AllowedNetworks, tls: ClientConfig) -> Dialer {
-        Dialer::new(networks, tls, self.limit.clone())
+    pub fn new(networks: &AllowedNetworks, tls: SinkTls, limit: ConnectionLimit) -> Dialer {
+        Dialer {
+            networks: networks.clone(),
+            tls,
+            limit,
+        }
     }
 
     /// Opens a connection; with HTTP/2, if the server prefers it.
@@ -79,7 +76,17 @@ impl Dialer {
     /// # Errors
     /// The connection failed. The error is a sentence without a period.
     pub(super) async fn connect(&self, uri: &Uri) -> Result<Connection, String> {
-        let connecting = self.connector.clone().oneshot(uri.clone());
+        let is_tls = uri.scheme_str() == Some("https");
+        let tls = match is_tls {
+            true => self.tls.config()?,
+            false => tls::unused_config(),
+        };
+        let connector = HttpsConnectorBuilder::new()
+            .with_tls_config(tls)
+            .https_or_http()
+            .enable_all_versions()
+            .wrap_connector(Connector::new(self.networks.clone()));
+        let connecting = connector.oneshot(uri.clone());
         let stream = connecting.await.map_err(|error| error_chain(&*error))?;
         if stream.connected().is_negotiated_h2() {
             let connected = http2::handshake(TokioExecutor::new(), stream).await;
@@ -88,10 +95,16 @@ impl Dialer {
         }
         let connected = http1::handshake(stream).await;
         let (sender, driver) = connected.map_err(|error| error_chain(&error))?;
+        // A proxy does not see the requests in a tunnel.
+        let proxy = self.networks.proxy_for(uri).filter(|_| !is_tls);
         let requests = Requests::Http1 {
             sender,
             host: host_header(uri)?,
-            path: path(uri)?,
+            path: match proxy {
+                Some(_) => uri.clone(),
+                None => path(uri)?,
+            },
+            proxy_authorization: proxy.and_then(|proxy| proxy.basic_auth().cloned()),
         };
         Ok(Connection::new(requests, driver))
     }
@@ -137,7 +150,17 @@ impl Connection {
         self.used_at = Instant::now();
         let mut poll = self.poll;
         let response = match &mut self.requests {
-            Requests::Http1 { sender, host, path } => {
+            Requests::Http1 {
+                sender,
+                host,
+                path,
+                proxy_authorization,
+            } => {
+                if let Some(value) = proxy_authorization {
+                    request
+                        .headers_mut()
+                        .insert(PROXY_AUTHORIZATION, value.clone());
+                }
                 request.headers_mut().insert(HOST, host.clone());
                 *request.uri_mut() = path.clone();
                 let response = sender.send_request(request);

@@ -1,5 +1,6 @@
 //! Posts events to webhooks at `http://` and `https://`.
 
+mod chat_response;
 mod connection;
 mod connection_limit;
 mod excerpt;
@@ -30,8 +31,7 @@ use excerpt::RequestSecrets;
 
 pub(crate) use connection::Dialer;
 pub(crate) use connection_limit::ConnectionLimit;
-pub(crate) use target::check;
-use target::request_uri;
+pub(crate) use target::{check, request_uri};
 
 /// How much of a response body is read. After a longer one, the connection is closed.
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
@@ -68,6 +68,8 @@ pub(crate) struct HttpSink {
     timeout: Duration,
     /// HTTP statuses that reject an event for good.
     reject_on: Vec<u16>,
+    /// Whether the body of a 2xx response can reject the event.
+    is_chat: bool,
 }
 
 // === impl HttpSink ===
@@ -110,6 +112,7 @@ impl HttpSink {
             batch,
             timeout: webhook.pace.timeout(),
             reject_on: webhook.pace.give_up_on.clone(),
+            is_chat: chat_response::is_chat(webhook),
         })
     }
 
@@ -179,14 +182,19 @@ impl HttpSink {
             Ok(response) => response,
             Err(error) => return SendReport::failed(error_chain(&error)),
         };
-        let outcome = outcome(response.status(), response.headers());
+        let mut outcome = outcome(response.status(), response.headers());
         let status = Some(response.status().as_u16());
         let location = response.headers().get(LOCATION);
         let location = location
             .filter(|_| response.status().is_redirection())
             .cloned();
         let mut start = Vec::new();
-        let read = connection.read_to_end(response, &mut start, secrets.body_bytes());
+        let is_body_needed = self.is_chat && outcome == SendOutcome::Accepted;
+        let start_max = match is_body_needed {
+            true => RESPONSE_BYTES_MAX,
+            false => secrets.body_bytes(),
+        };
+        let read = connection.read_to_end(response, &mut start, start_max);
         match read.await {
             Ok(()) => self.connection = Some(connection),
             // An incomplete response does not count as an acknowledgement.
@@ -197,6 +205,9 @@ impl HttpSink {
                 ));
             }
             Err(_) => {}
+        }
+        if is_body_needed {
+            outcome = chat_response::outcome(&start, &secrets);
         }
         SendReport {
             accepted: usize::from(outcome == SendOutcome::Accepted),

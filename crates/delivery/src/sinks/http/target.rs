@@ -17,18 +17,14 @@ pub(crate) fn check(webhook: &Webhook) -> Result<(), WebhookError> {
         let sentence = "this format does not support batches: leave Batch at 1";
         return Err(WebhookError::Options(sentence.to_owned()));
     }
-    if webhook.tls.is_default() {
-        return Ok(());
-    }
-    let tls = tls::webhook_config(&webhook.tls).map(drop);
-    tls.map_err(WebhookError::Options)
+    tls::check(&webhook.tls).map_err(WebhookError::Options)
 }
 
 /// The URL in the form that requests need.
 ///
 /// # Errors
 /// The URL is invalid. The error is a sentence without a period.
-pub(super) fn request_uri(url: &str) -> Result<Uri, &'static str> {
+pub(crate) fn request_uri(url: &str) -> Result<Uri, &'static str> {
     let url = parse_network_url(url)?;
     url.as_str().parse().map_err(|_| "the URL is invalid")
 }

@@ -3,33 +3,27 @@
 //! Each partition gets one batch at a time, which the broker stores as a whole or not at all. So no event overtakes a
 //! failed one. If an acknowledgement is lost, the retry duplicates the batch.
 
-mod broker_proxy;
+mod broker;
 mod partition;
+mod producer;
 mod target;
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::collections::{BTreeMap, BTreeSet};
 
-use futures_util::future::join_all;
-use rskafka::client::error::{Error, ProtocolError};
-use rskafka::client::partition::{Compression, PartitionClient, UnknownTopicHandling};
-use rskafka::client::{Client, ClientBuilder};
-use rskafka::record::Record;
-use rskafka::{BackoffConfig, chrono};
-use tokio::time::timeout;
-use tokio_rustls::rustls::ClientConfig;
-
-use tidings_event::Timestamp;
+use rskafka::protocol::record::{Record, RecordHeader};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::allowed_networks::AllowedNetworks;
+use crate::event_position::EventPosition;
 use crate::outgoing_event::OutgoingEvent;
 use crate::send_report::{SendOutcome, SendReport};
 use crate::sinks::sink::{SendFuture, Sink};
-use crate::tls;
+use crate::tls::SinkTls;
 use crate::webhook::Webhook;
 
-use broker_proxy::BrokerProxy;
+use broker::BrokerSettings;
+use partition::Partitioner;
+use producer::Producer;
 use target::Target;
 
 pub(crate) use target::{OPTIONS, brokers, check};
@@ -37,287 +31,158 @@ pub(crate) use target::{OPTIONS, brokers, check};
 /// Limit of the event bytes in a batch: half of the default limit of brokers (`message.max.bytes`). A single event may
 /// exceed it.
 const BATCH_BYTES_MAX: usize = 512 << 10;
-/// Longest response of a broker, in bytes. The list of topics is the longest.
-const RESPONSE_BYTES_MAX: usize = 16 << 20;
-/// How long the Kafka client retries by itself, for example after a change of the partition leader. Longer problems are
-/// reported.
-const RETRY_MAX: Duration = Duration::from_secs(1);
 
 /// Writes events to one topic.
 pub(crate) struct KafkaSink {
-    target: Target,
-    networks: AllowedNetworks,
-    tls: ClientConfig,
+    producer: Box<Producer>,
+    partitioner: Partitioner,
     /// Content type of the events.
     content_type: String,
-    /// Time limit for an acknowledgement.
-    ack_timeout: Duration,
     /// Limit of events without an acknowledgement.
     window: usize,
-    connection: Option<ClusterConnection>,
+    /// Events that were stored although an earlier one failed in another partition. They are not reported as accepted,
+    /// so the dispatcher passes them again, but they are not sent again.
+    stored_ahead: BTreeSet<(EventPosition, u64)>,
 }
 
-/// Connections to the brokers of a cluster.
-struct ClusterConnection {
-    client: Client,
-    /// Number of partitions of the topic.
-    partitions: usize,
-    /// Clients of the partitions that were written to.
-    writers: BTreeMap<usize, PartitionClient>,
-    proxy: BrokerProxy,
-}
-
-/// A failure to store the events of one partition.
-struct PartitionFailure {
-    /// Number of the first event that was not stored, among all events.
-    failed_at: usize,
-    outcome: SendOutcome,
+/// The events that wait for one partition.
+struct PartitionQueue {
+    /// Their numbers among all events, in order.
+    numbers: Vec<usize>,
+    /// Limit of events in a batch.
+    count_max: usize,
 }
 
 impl KafkaSink {
     /// # Errors
     /// The webhook is invalid.
-    pub fn new(webhook: &Webhook, networks: &AllowedNetworks) -> Result<KafkaSink, String> {
+    pub fn new(
+        webhook: &Webhook,
+        networks: &AllowedNetworks,
+        tls: SinkTls,
+    ) -> Result<KafkaSink, String> {
         let encoder = webhook.format.encoder(webhook)?;
-        let content_type = encoder.content_type(false).unwrap_or_default();
+        let target = Target::of(webhook)?;
         Ok(KafkaSink {
-            target: Target::of(webhook)?,
-            networks: networks.clone(),
-            tls: tls::webhook_config(&webhook.tls)?,
-            content_type: content_type.to_owned(),
-            ack_timeout: webhook.pace.timeout(),
+            partitioner: target.partitioner,
+            producer: Box::new(Producer::new(BrokerSettings {
+                target,
+                networks: networks.clone(),
+                tls,
+                timeout: webhook.pace.timeout(),
+            })),
+            content_type: encoder.content_type(false).unwrap_or_default().to_owned(),
             window: webhook.pace.batch,
-            connection: None,
+            stored_ahead: BTreeSet::new(),
         })
     }
 
-    async fn connect(&self) -> Result<ClusterConnection, String> {
-        let proxy = BrokerProxy::start(self.networks.clone()).await;
-        let proxy = proxy.map_err(|error| format!("cannot start the broker proxy: {error}"))?;
-        let mut builder = ClientBuilder::new(self.target.brokers.clone())
-            .client_id("tidings")
-            .max_message_size(RESPONSE_BYTES_MAX)
-            .socks5_proxy(proxy.address.to_string())
-            .backoff_config(BackoffConfig {
-                deadline: Some(RETRY_MAX),
-                ..BackoffConfig::default()
-            });
-        if self.target.is_tls {
-            builder = builder.tls_config(Arc::new(self.tls.clone()));
-        }
-        if let Some(sasl) = &self.target.sasl {
-            builder = builder.sasl_config(sasl.clone());
-        }
-        let find_topic = async {
-            let client = builder.build().await?;
-            let topics = client.list_topics().await?;
-            let topic = topics.iter().find(|topic| topic.name == self.target.topic);
-            let partitions = topic.map_or(0, |topic| topic.partitions.len());
-            if partitions == 0 {
-                // With `auto.create.topics.enable`, this request creates the topic.
-                let topic = self.target.topic.clone();
-                let requested = client.partition_client(topic, 0, UnknownTopicHandling::Error);
-                requested.await?;
-            }
-            Ok((client, partitions))
-        };
-        let found = timeout(self.ack_timeout, find_topic).await;
-        let found = found.map_err(|_| self.timeout_error())?;
-        match found.map_err(|error| self.describe(&error, &proxy))? {
-            (_, 0) => Err(format!("the topic {} was just created", self.target.topic)),
-            (client, partitions) => Ok(ClusterConnection {
-                client,
-                partitions,
-                writers: BTreeMap::new(),
-                proxy,
-            }),
-        }
-    }
-
     async fn write(&mut self, events: &[OutgoingEvent]) -> SendReport {
-        let mut connection = match self.connection.take() {
-            Some(connection) => connection,
-            None => match self.connect().await {
-                Ok(connection) => connection,
-                Err(error) => return SendReport::failed(error),
-            },
+        let mut queues = match self.producer.partitions().await {
+            Ok(partitions) => self.distribute(events, partitions),
+            Err(error) => return SendReport::failed(error),
         };
-        // The numbers of the events of each partition.
-        let mut partitions: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
-        for (number, event) in events.iter().enumerate() {
-            let partitioner = self.target.partitioner;
-            let partition = partitioner.partition(&event.key, connection.partitions);
-            partitions.entry(partition).or_default().push(number);
-        }
-        let needed = partitions.keys().copied();
-        if let Err(error) = self.open_writers(&mut connection, needed).await {
-            return SendReport::failed(error);
-        }
-        let writes = partitions.iter().map(|(partition, numbers)| {
-            let writer = &connection.writers[partition];
-            self.write_partition(writer, &connection.proxy, events, numbers)
-        });
-        let failures = join_all(writes).await.into_iter().flatten();
-        match failures.min_by_key(|failure| failure.failed_at) {
-            None => {
-                self.connection = Some(connection);
-                SendReport::accepted(events.len())
-            }
-            Some(first) => {
-                if matches!(first.outcome, SendOutcome::Rejected { .. }) {
-                    self.connection = Some(connection);
-                }
-                SendReport {
-                    accepted: first.failed_at,
-                    ..SendReport::from(first.outcome)
+        let mut stored = Vec::new();
+        // The first event of each partition that was not stored, by its number.
+        let mut failures = BTreeMap::new();
+        while !queues.is_empty() {
+            let batches = queues.iter().map(|(partition, queue)| {
+                let numbers = (0..).zip(&queue.numbers[..queue.batch_len(events)]);
+                let records = numbers.map(|(offset, &number)| self.record(&events[number], offset));
+                (*partition, records.collect())
+            });
+            let batches = batches.collect();
+            for (partition, outcome) in self.producer.produce(batches).await {
+                let Some(queue) = queues.get_mut(&partition) else {
+                    continue;
+                };
+                let count = queue.batch_len(events);
+                match outcome {
+                    SendOutcome::Accepted => stored.extend(queue.numbers.drain(..count)),
+                    // Halves the batch until only the event that causes the error is left.
+                    SendOutcome::Rejected { .. } if count > 1 => queue.count_max = count / 2,
+                    outcome => {
+                        failures.insert(queue.numbers[0], outcome);
+                        queue.numbers.clear();
+                    }
                 }
             }
+            queues.retain(|_, queue| !queue.numbers.is_empty());
+        }
+        let Some((accepted, outcome)) = failures.pop_first() else {
+            return SendReport::accepted(events.len());
+        };
+        let ahead = stored.into_iter().filter(|&number| number > accepted);
+        (self.stored_ahead).extend(ahead.map(|number| identity(&events[number])));
+        SendReport {
+            accepted,
+            ..SendReport::from(outcome)
         }
     }
 
-    async fn open_writers(
-        &self,
-        connection: &mut ClusterConnection,
-        partitions: impl Iterator<Item = usize>,
-    ) -> Result<(), String> {
-        for partition in partitions {
-            if connection.writers.contains_key(&partition) {
+    /// Assigns the events that are not stored yet to their partitions.
+    fn distribute(
+        &mut self,
+        events: &[OutgoingEvent],
+        partitions: usize,
+    ) -> BTreeMap<i32, PartitionQueue> {
+        if let Some(first) = events.first() {
+            self.stored_ahead = self.stored_ahead.split_off(&(first.position, 0));
+        }
+        let mut queues = BTreeMap::new();
+        for (number, event) in events.iter().enumerate() {
+            if !self.stored_ahead.is_empty() && self.stored_ahead.contains(&identity(event)) {
                 continue;
             }
-            let topic = self.target.topic.clone();
-            let number = i32::try_from(partition).map_err(|error| error.to_string())?;
-            let writer =
-                connection
-                    .client
-                    .partition_client(topic, number, UnknownTopicHandling::Error);
-            let writer = timeout(self.ack_timeout, writer)
-                .await
-                .map_err(|_| self.timeout_error())?;
-            let writer = writer.map_err(|error| self.describe(&error, &connection.proxy))?;
-            connection.writers.insert(partition, writer);
-        }
-        Ok(())
-    }
-
-    /// Writes the events with these numbers to one partition, in order. Returns `None` if all were stored.
-    async fn write_partition(
-        &self,
-        writer: &PartitionClient,
-        proxy: &BrokerProxy,
-        events: &[OutgoingEvent],
-        numbers: &[usize],
-    ) -> Option<PartitionFailure> {
-        let (mut rest, mut count_max) = (numbers, numbers.len());
-        while let Some(&first) = rest.first() {
-            let count = batch_len(events, rest).min(count_max);
-            let records = rest[..count]
-                .iter()
-                .map(|&number| self.record(&events[number]));
-            let produced = writer.produce(records.collect(), Compression::NoCompression);
-            let outcome = match timeout(self.ack_timeout, produced).await {
-                Ok(Ok(_)) => {
-                    rest = &rest[count..];
-                    continue;
-                }
-                Ok(Err(error)) => match is_caused_by_events(&error) {
-                    // Halves the batch until only the event that causes the error is left.
-                    true if count > 1 => {
-                        count_max = count / 2;
-                        continue;
-                    }
-                    true => SendOutcome::Rejected {
-                        reason: self.describe(&error, proxy),
-                    },
-                    false => SendOutcome::failed(self.describe(&error, proxy)),
-                },
-                Err(_) => SendOutcome::failed(self.timeout_error()),
-            };
-            return Some(PartitionFailure {
-                failed_at: first,
-                outcome,
+            let partition = self.partitioner.partition(&event.key, partitions);
+            let queue = queues.entry(i32::try_from(partition).unwrap_or(i32::MAX));
+            let queue = queue.or_insert_with(|| PartitionQueue {
+                numbers: Vec::new(),
+                count_max: usize::MAX,
             });
+            queue.numbers.push(number);
         }
-        None
+        queues
     }
 
-    fn record(&self, event: &OutgoingEvent) -> Record {
+    /// `offset_delta` is the record's position in its batch.
+    fn record(&self, event: &OutgoingEvent, offset_delta: i32) -> Record {
         let headers = [
-            ("Webhook-Id", event.id.clone()),
             ("Tidings-Index", event.position.index.to_string()),
+            ("Webhook-Id", event.id.clone()),
             ("content-type", self.content_type.clone()),
         ];
-        let headers = headers.map(|(name, value)| (name.to_owned(), value.into_bytes()));
-        // Not the time of the event: the topic's retention depends on this one, and the event may have waited for long.
-        let time = chrono::DateTime::from_timestamp_micros(
-            Timestamp::from(SystemTime::now()).as_unix_micros(),
-        );
+        let headers = headers.map(|(name, value)| RecordHeader {
+            key: name.to_owned(),
+            value: value.into_bytes(),
+        });
         Record {
+            timestamp_delta: 0,
+            offset_delta,
             key: (!event.key.is_empty()).then(|| event.key.clone().into_bytes()),
             value: Some(event.body.to_vec()),
             headers: headers.into(),
-            timestamp: time.unwrap_or_default(),
-        }
-    }
-
-    fn timeout_error(&self) -> String {
-        format!("no response within {} s", self.ack_timeout.as_secs())
-    }
-
-    /// Describes an error in a sentence.
-    fn describe(&self, error: &Error, proxy: &BrokerProxy) -> String {
-        let topic = &self.target.topic;
-        if let Some(error) = proxy.take_error() {
-            return error;
-        }
-        match error {
-            Error::ServerError { protocol_error, .. } => match protocol_error {
-                ProtocolError::UnknownTopicOrPartition => {
-                    format!("there is no topic {topic}: create it")
-                }
-                ProtocolError::TopicAuthorizationFailed => {
-                    format!("the user may not write to the topic {topic}")
-                }
-                ProtocolError::MessageTooLarge | ProtocolError::RecordListTooLarge => {
-                    "the event exceeds the size limit of the topic (max.message.bytes)".to_owned()
-                }
-                ProtocolError::InvalidRecord => {
-                    format!(
-                        "the topic {topic} rejects the event: a compacted topic needs events with a key"
-                    )
-                }
-                other => format!("the broker answers {other}"),
-            },
-            other => {
-                let text = other.to_string();
-                // The text before the cause describes the client's retries.
-                let (_, cause) = text.rsplit_once("Source: ").unwrap_or(("", &text));
-                cause.to_owned()
-            }
         }
     }
 }
 
-/// Number of the first events that fit into one batch, at least one.
-fn batch_len(events: &[OutgoingEvent], numbers: &[usize]) -> usize {
-    let mut bytes = 0;
-    let first_too_many = numbers.iter().position(|&number| {
-        bytes += events[number].body.len();
-        bytes > BATCH_BYTES_MAX
-    });
-    first_too_many.unwrap_or(numbers.len()).max(1)
+/// Identifies an event across retries. The position is not enough: those of the state's entries can shift.
+fn identity(event: &OutgoingEvent) -> (EventPosition, u64) {
+    let hash = xxh3_64_with_seed(&event.body, xxh3_64(event.key.as_bytes()));
+    (event.position, hash)
 }
 
-/// Whether the broker rejected the events themselves, so that a retry would fail as well.
-fn is_caused_by_events(error: &Error) -> bool {
-    let Error::ServerError { protocol_error, .. } = error else {
-        return false;
-    };
-    matches!(
-        protocol_error,
-        ProtocolError::MessageTooLarge
-            | ProtocolError::RecordListTooLarge
-            | ProtocolError::InvalidRecord
-    )
+impl PartitionQueue {
+    /// Number of the first events that fit into one batch, at least one.
+    fn batch_len(&self, events: &[OutgoingEvent]) -> usize {
+        let mut bytes = 0;
+        let first_too_many = self.numbers.iter().position(|&number| {
+            bytes += events[number].body.len();
+            bytes > BATCH_BYTES_MAX
+        });
+        let count = first_too_many.unwrap_or(self.numbers.len());
+        count.clamp(1, self.count_max)
+    }
 }
 
 impl Sink for KafkaSink {
@@ -326,9 +191,13 @@ impl Sink for KafkaSink {
     }
 
     fn send<'a>(&'a mut self, events: &'a [OutgoingEvent], attempt: u32) -> SendFuture<'a> {
-        // Retry one event at a time: each retry of a batch would duplicate what other partitions have already stored.
+        // Retry one event at a time: while acknowledgements are lost, each retry is stored.
         let count = if attempt > 1 { 1 } else { events.len() };
         Box::pin(self.write(&events[..count]))
+    }
+
+    fn close_idle(&mut self) {
+        self.producer.close_idle();
     }
 }
 

@@ -36,8 +36,7 @@ pub(super) struct Target {
 /// A setting is invalid.
 pub(crate) fn check(webhook: &Webhook) -> Result<(), WebhookError> {
     Target::of(webhook)
-        .and_then(|_| tls::webhook_config(&webhook.tls))
-        .map(drop)
+        .and_then(|_| tls::check(&webhook.tls))
         .map_err(WebhookError::Options)
 }
 
@@ -78,13 +77,8 @@ impl Target {
 /// A broker as `host:port`.
 fn broker(text: &str) -> Result<String, &'static str> {
     let url = parse_network_url(&format!("kafka://{text}"))?;
-    match url.host_str().unwrap_or_default() {
-        // The Kafka client splits the address at the first colon.
-        host if host.starts_with('[') => {
-            Err("use the host name of the broker: IPv6 addresses are not supported here")
-        }
-        host => Ok(format!("{host}:{}", url.port().unwrap_or(PORT))),
-    }
+    let host = url.host_str().unwrap_or_default();
+    Ok(format!("{host}:{}", url.port().unwrap_or(PORT)))
 }
 
 fn sasl_config(webhook: &Webhook) -> Result<Option<SaslConfig>, String> {

@@ -10,8 +10,12 @@ fn target(change: Value) -> Result<Target, String> {
 
 #[test]
 fn url_contains_brokers_and_topic() {
-    let target = target(json!({ "Url": "kafka://a.example:9093,10.0.0.7/events.all" })).unwrap();
-    assert_eq!(target.brokers, ["a.example:9093", "10.0.0.7:9092"]);
+    let target =
+        target(json!({ "Url": "kafka://a.example:9093,10.0.0.7,[::1]/events.all" })).unwrap();
+    assert_eq!(
+        target.brokers,
+        ["a.example:9093", "10.0.0.7:9092", "[::1]:9092"]
+    );
     assert_eq!(target.topic, "events.all");
 }
 
@@ -23,7 +27,6 @@ fn invalid_targets_are_rejected() {
         json!({ "Url": "kafka://host/a b" }),
         json!({ "Url": "kafka://host/a/b" }),
         json!({ "Url": "kafka://host,/a" }),
-        json!({ "Url": "kafka://[::1]:9092/a" }),
         json!({ "Url": "kafka://host/a", "Options": { "user": "me" } }),
         json!({ "Url": "kafka://host/a", "Options": { "partitioner": "random" } }),
         json!({ "Url": "kafka://host/a", "Options": { "user": "me", "sasl": "x" }, "Secret": "s" }),

@@ -7,12 +7,14 @@
 //! directly after the previous one (`expected_last_message_id`): after a failure, the messages behind it fail as well.
 
 mod connection;
+mod login;
 mod target;
 
 use std::error::Error as _;
 use std::time::Duration;
 
 use async_nats::HeaderMap;
+use async_nats::client::PublishErrorKind as ClientErrorKind;
 use async_nats::header::NATS_MESSAGE_ID;
 use async_nats::jetstream::context::{Context, PublishError, PublishErrorKind};
 use async_nats::jetstream::message::PublishMessage;
@@ -25,10 +27,10 @@ use crate::outgoing_event::OutgoingEvent;
 use crate::send_report::{SendOutcome, SendReport};
 use crate::sinks::http::escaped_id;
 use crate::sinks::sink::{SendFuture, Sink};
-use crate::tls;
+use crate::tls::SinkTls;
 use crate::webhook::Webhook;
 
-use connection::{Connection, Credentials};
+use connection::Connection;
 use target::Target;
 
 pub(crate) use target::{OPTIONS, PORT, check};
@@ -40,7 +42,7 @@ pub(crate) struct NatsSink {
     target: Target,
     /// Content type of the events.
     content_type: String,
-    credentials: Credentials,
+    tls: SinkTls,
     networks: AllowedNetworks,
     /// Time limit for an acknowledgement.
     ack_timeout: Duration,
@@ -54,17 +56,17 @@ pub(crate) struct NatsSink {
 impl NatsSink {
     /// # Errors
     /// The webhook is invalid.
-    pub fn new(webhook: &Webhook, networks: &AllowedNetworks) -> Result<NatsSink, String> {
+    pub fn new(
+        webhook: &Webhook,
+        networks: &AllowedNetworks,
+        tls: SinkTls,
+    ) -> Result<NatsSink, String> {
         let encoder = webhook.format.encoder(webhook)?;
         Ok(NatsSink {
             webhook: webhook.name.clone(),
             target: Target::of(webhook)?,
             content_type: encoder.content_type(false).unwrap_or_default().to_owned(),
-            credentials: Credentials {
-                tls: tls::webhook_config(&webhook.tls)?,
-                token: webhook.bearer_token.clone(),
-                password: webhook.secret.clone(),
-            },
+            tls,
             networks: networks.clone(),
             ack_timeout: webhook.pace.timeout(),
             window: webhook.pace.batch,
@@ -75,7 +77,7 @@ impl NatsSink {
 
     async fn connect(&self) -> Result<Connection, String> {
         let (target, networks) = (&self.target, &self.networks);
-        Connection::open(target, &self.credentials, networks, self.ack_timeout).await
+        Connection::open(target, &self.tls, networks, self.ack_timeout).await
     }
 
     /// Publishes events in their order, and waits for their acknowledgements.
@@ -148,18 +150,25 @@ impl NatsSink {
     ) -> Result<(), SendOutcome> {
         let client = connection.context.client();
         let publish = async {
+            let mut count = 0;
             for event in events {
                 let (subject, headers) = (self.subject(event), self.headers(event));
                 let body = event.body.clone();
-                let published = client.publish_with_headers(subject, headers, body).await;
-                published.map_err(|error| error.to_string())?;
+                match client.publish_with_headers(subject, headers, body).await {
+                    Ok(()) => count += 1,
+                    Err(error) if error.kind() == ClientErrorKind::MaxPayloadExceeded => break,
+                    Err(error) => return Err(error.to_string()),
+                }
             }
-            connection.flush().await
+            connection.flush().await.map(|()| count)
         };
         match timeout(self.ack_timeout, publish).await {
-            Ok(Ok(())) => {
-                *accepted = events.len();
-                Ok(())
+            Ok(Ok(count)) => {
+                *accepted = count;
+                match count == events.len() {
+                    true => Ok(()),
+                    false => Err(exceeds_max_payload()),
+                }
             }
             Ok(Err(error)) => Err(SendOutcome::failed(error)),
             Err(_) => Err(SendOutcome::failed(format!(
@@ -178,9 +187,7 @@ impl NatsSink {
             _ if code == Some(ErrorCode::STREAM_MESSAGE_EXCEEDS_MAXIMUM) => SendOutcome::Rejected {
                 reason: "the event exceeds the size limit of the stream (max_msg_size)".to_owned(),
             },
-            PublishErrorKind::MaxPayloadExceeded => SendOutcome::Rejected {
-                reason: "the event exceeds the size limit of the server (max_payload)".to_owned(),
-            },
+            PublishErrorKind::MaxPayloadExceeded => exceeds_max_payload(),
             PublishErrorKind::StreamNotFound => SendOutcome::failed(format!(
                 "no stream stores the subject {}: create one, or set the option acknowledge=received",
                 self.target.subject
@@ -242,6 +249,12 @@ impl NatsSink {
         headers.insert("Tidings-Index", event.position.index.to_string());
         headers.insert("Content-Type", self.content_type.as_str());
         headers
+    }
+}
+
+fn exceeds_max_payload() -> SendOutcome {
+    SendOutcome::Rejected {
+        reason: "the event exceeds the size limit of the server (max_payload)".to_owned(),
     }
 }
 

@@ -1,14 +1,17 @@
 use percent_encoding::percent_decode_str;
 
+use super::login::{Login, USER};
 use crate::network_url::parse_network_url;
 use crate::tls;
 use crate::webhook::{Webhook, WebhookError};
 
 const ACKNOWLEDGE: &str = "acknowledge";
-const USER: &str = "user";
+const INBOX_PREFIX: &str = "inbox-prefix";
 /// Names of the options.
-pub(crate) const OPTIONS: &[&str] = &[ACKNOWLEDGE, USER];
+pub(crate) const OPTIONS: &[&str] = &[ACKNOWLEDGE, INBOX_PREFIX, USER];
 
+/// Default prefix of the subjects for responses.
+const INBOX_PREFIX_DEFAULT: &str = "_INBOX";
 /// Default port of NATS.
 pub(crate) const PORT: u16 = 4_222;
 
@@ -19,8 +22,9 @@ pub(super) struct Target {
     pub port: u16,
     pub subject: String,
     pub is_tls: bool,
-    /// User name. The webhook's secret is its password.
-    pub user: Option<String>,
+    pub login: Login,
+    /// Prefix of the subjects for responses, without the last dot.
+    pub inbox_prefix: String,
     /// Whether events are acknowledged after JetStream has stored them, or as soon as the server has received them.
     pub is_stored: bool,
 }
@@ -31,8 +35,8 @@ pub(super) struct Target {
 /// A setting is invalid.
 pub(crate) fn check(webhook: &Webhook) -> Result<(), WebhookError> {
     Target::of(webhook)
-        .and_then(|_| tls::webhook_config(&webhook.tls))
-        .map(drop)
+        .and_then(|target| target.login.connect_options())
+        .and_then(|_| tls::check(&webhook.tls))
         .map_err(WebhookError::Options)
 }
 
@@ -49,11 +53,11 @@ impl Target {
             let sentence = "add the subject after the host, as in nats://host:4222/events.{topic}";
             return Err(sentence.to_owned());
         }
-        let user = webhook.options.get(USER).cloned();
-        if user.is_some() != webhook.secret.is_some() {
-            return Err(
-                "set both the option user and the secret, which is the user's password".to_owned(),
-            );
+        let inbox_prefix = webhook.options.get(INBOX_PREFIX);
+        let inbox_prefix = inbox_prefix.map_or(INBOX_PREFIX_DEFAULT, String::as_str);
+        if !is_subject(inbox_prefix) {
+            let sentence = "the option inbox-prefix must be a subject without wildcards, such as _INBOX_tidings";
+            return Err(sentence.to_owned());
         }
         Ok(Target {
             host: url
@@ -64,7 +68,8 @@ impl Target {
             port: url.port().unwrap_or(PORT),
             subject: subject.into_owned(),
             is_tls: url.scheme() == "tls",
-            user,
+            login: Login::of(webhook)?,
+            inbox_prefix: inbox_prefix.to_owned(),
             is_stored: match webhook.options.get(ACKNOWLEDGE).map(String::as_str) {
                 None | Some("stored") => true,
                 Some("received") => false,

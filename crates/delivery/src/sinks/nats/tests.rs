@@ -24,7 +24,8 @@ fn message_id_names_webhook_and_replay() {
     let change = serde_json::from_value(json!({ "Url": "nats://host/a", "Format": "cloudevents" }));
     let change: crate::WebhookChange = change.unwrap();
     let webhook = change.apply("w", None).unwrap();
-    let sink = NatsSink::new(&webhook, &AllowedNetworks::default()).unwrap();
+    let tls = SinkTls::new(&webhook.tls);
+    let sink = NatsSink::new(&webhook, &AllowedNetworks::default(), tls).unwrap();
     let event = OutgoingEvent {
         replay: 7,
         ..OutgoingEvent::test("a b".to_owned(), bytes::Bytes::new().into())
@@ -44,6 +45,8 @@ fn invalid_targets_are_rejected() {
         json!({ "Url": "nats://host/a.*" }),
         json!({ "Url": "nats://host/a", "Options": { "acknowledge": "perhaps" } }),
         json!({ "Url": "nats://host/a", "Options": { "user": "me" } }),
+        json!({ "Url": "nats://host/a", "Options": { "inbox-prefix": "_INBOX.>" } }),
+        json!({ "Url": "nats://host/a", "Credentials": "hush" }),
     ] {
         assert!(target(change.clone()).is_err(), "{change}");
     }

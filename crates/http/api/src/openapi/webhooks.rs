@@ -199,7 +199,7 @@ pub(super) fn schemas() -> Value {
                 "Breaker": { "type": "string", "enum": ["closed", "open", "half-open"],
                     "description": "open: the webhook's host does not respond, and delivery to it is paused." },
                 "LastError": { "type": ["object", "null"], "properties": { "Time": string(), "Error": string() } },
-                "Failing": failing(), "Disabled": disabled(), "Warning": warning(),
+                "Failing": failing(), "Disabled": disabled(), "Warning": warning(), "Owner": owner(),
             } },
         "Attempts": { "type": "object", "required": ["Attempts"], "properties": {
             "Attempts": { "type": "array", "items": reference("Attempt") } } },
@@ -254,7 +254,7 @@ fn attempt() -> Value {
 }
 
 fn warning() -> Value {
-    json!({ "type": "string", "description": "What to mend, although the webhook works: receivers cannot verify its signatures. In the response to a change, also why this server is not allowed to deliver to the webhook." })
+    json!({ "type": "string", "description": "What to mend: the owner has no access, receivers cannot verify the signatures, or a setting has no effect. In the response to a change, also why this server is not allowed to deliver to the webhook." })
 }
 
 /// The fields of [`webhook_change`] and the progress.
@@ -270,14 +270,15 @@ fn webhook() -> Value {
         "Failing": failing(), "Disabled": disabled(),
         "OldSecretUntil": { "type": ["string", "null"], "description": "When the last replaced secret stops signing requests." },
         "Warning": warning(),
+        "Owner": owner(),
     });
     let mut change = webhook_change();
     if let (Some(all), Some(fields)) = (
         properties.as_object_mut(),
         change["properties"].as_object_mut(),
     ) {
-        // State, Index and OldSecretUntil show the effect of these.
-        for name in ["Paused", "From", "KeepOldSecretS"] {
+        // State, Index, OldSecretUntil and the object Owner show the effect of these.
+        for name in ["Paused", "From", "KeepOldSecretS", "Owner"] {
             fields.remove(name);
         }
         all.append(fields);
@@ -286,6 +287,17 @@ fn webhook() -> Value {
         "required": ["Name", "Url", "Format", "Topics", "Namespace", "State", "Index", "Lag", "Missed"],
         "description": "Has (set) in place of secrets.",
         "properties": properties })
+}
+
+fn owner() -> Value {
+    json!({ "type": "object", "description": "The caller with whose permissions the webhook reads events.",
+        "properties": {
+            "Kind": { "type": "string", "enum": ["agents", "token", "application", "issuer", "anonymous", "unknown"] },
+            "Accessor": { "type": "string", "description": "As Publisher of events. Empty for agents and unknown." },
+            "Name": { "type": "string", "description": "Name of the token." },
+            "Policies": { "type": "array", "items": { "type": "string" } },
+            "Expires": { "type": ["string", "null"] },
+            "Problem": { "type": ["string", "null"], "description": "Why the owner has no access. The webhook is paused then, and keeps its position." } } })
 }
 
 fn state() -> Value {
@@ -318,6 +330,7 @@ fn webhook_change() -> Value {
         "BearerToken": text("Sent as Authorization: Bearer."),
         "Authorization": text("Sent as the header Authorization, such as ApiKey 7d1f. Replaces BearerToken. A user name and a password in Url are sent as Authorization: Basic, and are not shown."),
         "Secret": text("Signs each request, as Standard Webhooks specifies: whsec_ and 24 to 64 random bytes in base64. With the format gluster, signs GlusterFS's tokens. For NATS and Kafka, the password."),
+        "Credentials": text("For NATS: the text of a .creds file."),
         "KeepOldSecretS": number(0, KEEP_OLD_SECRET_S_MAX, KEEP_OLD_SECRET_S, "How long a replaced secret still signs requests, in addition to the new one. Without a new secret, shortens the time of those that were replaced before."),
         "Headers": { "type": "object", "additionalProperties": { "type": ["string", "null"] },
             "description": "Headers of each request. null removes a header." },
@@ -334,6 +347,7 @@ fn webhook_change() -> Value {
             "description": "HTTP statuses that make an event a dead letter without a retry." },
         "GiveUpTries": number(0, GIVE_UP_TRIES_MAX.into(), GIVE_UP_TRIES.into(), "Number of attempts to send an event that the receiver answers with 400, 413, 415 or 422, before it becomes a dead letter. 0: as many as after other errors."),
         "Paused": { "type": "boolean" },
+        "Owner": { "type": "string", "description": "The new owner: self, or, with the right to manage access, the accessor ID of a token." },
         "From": { "type": ["string", "integer"],
             "description": "Where to begin: now, state (all current entries, then later events), beginning, or an index." },
     } })
