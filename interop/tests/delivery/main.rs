@@ -3,6 +3,7 @@
 mod kafka;
 mod nats;
 mod owners;
+mod proxy;
 mod receiver;
 mod servers;
 mod signatures;

@@ -205,7 +205,7 @@ fn webhook_of_a_revoked_or_expired_token_waits_for_a_new_owner() -> Result<()> {
 }
 
 /// A JSON Web Token that is valid now.
-fn jwt(algorithm: &str, mut claims: Value, sign: impl Fn(&[u8]) -> Vec<u8>) -> Result<String> {
+pub fn jwt(algorithm: &str, mut claims: Value, sign: impl Fn(&[u8]) -> Vec<u8>) -> Result<String> {
     let now = SystemTime::UNIX_EPOCH.elapsed()?.as_secs();
     (claims["iat"], claims["exp"]) = (now.into(), (now + 600).into());
     let parts = [json!({ "alg": algorithm, "typ": "JWT" }), claims];

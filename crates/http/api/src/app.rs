@@ -125,7 +125,7 @@ impl App {
             authorizer: Authorizer::new(&config.http),
             denial_check: DenialCheck::default(),
             callers: Callers::default(),
-            jwt_callers: JwtCallers::default(),
+            jwt_callers: JwtCallers::new(config.delivery.networks.proxy().cloned()),
             refusal_log: RefusalLog::default(),
             relay_callers: RelayCallers::new(config.http.token.is_some()),
             relay_applications: RelayApplications::default(),

@@ -7,6 +7,7 @@ use axum::response::Response;
 use http::StatusCode;
 use serde_json::{Value, json};
 use tidings_access::{ISSUER_PREFIX, ISSUERS_MAX, Issuer};
+use tidings_delivery::OutgoingProxy;
 use tokio::time::timeout;
 use tracing::info;
 
@@ -69,7 +70,9 @@ pub(crate) async fn put(
             "there are {ISSUERS_MAX} issuers, which is the maximum: delete one first"
         )));
     }
-    let warning = check_keys(&issuer).await.map_err(invalid)?;
+    let warning = check_keys(&issuer, app.config.delivery.networks.proxy())
+        .await
+        .map_err(invalid)?;
     let record =
         serde_json::to_vec(&issuer).map_err(|error| ApiError::internal(error.to_string()))?;
     let record_name = format!("{ISSUER_PREFIX}{name}");
@@ -88,7 +91,10 @@ pub(crate) async fn put(
 
 /// Checks that the issuer has keys that can verify tokens. Returns the reason if they are unavailable for now, which
 /// does not make the issuer invalid: it may start later than tidings.
-async fn check_keys(issuer: &Issuer) -> Result<Option<String>, String> {
+async fn check_keys(
+    issuer: &Issuer,
+    proxy: Option<&OutgoingProxy>,
+) -> Result<Option<String>, String> {
     if let Some(set) = &issuer.jwks {
         // The private part of RSA and elliptic keys, and a symmetric key (RFC 7518 §6).
         let is_secret = |key: &Value| key.get("d").is_some() || key.get("k").is_some();
@@ -104,7 +110,7 @@ async fn check_keys(issuer: &Issuer) -> Result<Option<String>, String> {
             )),
         };
     }
-    match timeout(KEYS_WAIT_MAX, read_keys(issuer)).await {
+    match timeout(KEYS_WAIT_MAX, read_keys(issuer, proxy)).await {
         Ok(Ok(keys)) => Ok((keys.is_empty()).then(|| format!("JwksUrl has no {SUPPORTED_KEYS}"))),
         Ok(Err(KeysError::Invalid(reason))) => Err(reason),
         Ok(Err(KeysError::Unavailable(reason))) => Ok(Some(reason)),

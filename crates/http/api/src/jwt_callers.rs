@@ -18,6 +18,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use tidings_access::{Creator, Grants, ISSUER_PREFIX, Issuer, POLICY_PREFIX, grants_of};
+use tidings_delivery::OutgoingProxy;
 use tidings_event::Timestamp;
 use tidings_timeline::{RecordKind, StateView};
 
@@ -38,13 +39,14 @@ const SUBJECT_BYTES_MAX: usize = 128;
 const REASONS_MAX: usize = 5;
 
 /// The verified tokens, and the keys of their issuers.
-#[derive(Default)]
 pub(crate) struct JwtCallers {
     known: Mutex<Known>,
 }
 
 #[derive(Default)]
 struct Known {
+    /// The proxy for requests of keys.
+    proxy: Option<OutgoingProxy>,
     /// The records of issuers and policies from which the other fields were made.
     records: [RecordKind; 2],
     issuers: BTreeMap<String, Arc<KnownIssuer>>,
@@ -70,6 +72,14 @@ struct JwtCaller {
 // === impl JwtCallers ===
 
 impl JwtCallers {
+    pub(crate) fn new(proxy: Option<OutgoingProxy>) -> JwtCallers {
+        let known = Mutex::new(Known {
+            proxy,
+            ..Known::default()
+        });
+        JwtCallers { known }
+    }
+
     /// Finds out what a token permits.
     ///
     /// # Errors
@@ -264,7 +274,7 @@ impl Known {
             let mut others = previous.values().chain(self.issuers.values());
             let keys = match others.find(|other| other.keys.belong_to(&issuer)) {
                 Some(other) => Arc::clone(&other.keys),
-                None => Arc::new(IssuerKeys::new(&name, &issuer)),
+                None => Arc::new(IssuerKeys::new(&name, &issuer, self.proxy.clone())),
             };
             let known = KnownIssuer { name, issuer, keys };
             self.issuers.insert(known.name.clone(), Arc::new(known));

@@ -6,6 +6,7 @@ use std::time::Duration;
 use http::StatusCode;
 use serde_json::Value;
 use tidings_access::Issuer;
+use tidings_delivery::OutgoingProxy;
 use tidings_error_chain::error_chain;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -28,6 +29,7 @@ pub(super) struct IssuerKeys {
     /// The first of these issuers.
     name: String,
     issuer: Issuer,
+    proxy: Option<OutgoingProxy>,
     state: watch::Sender<KeysState>,
 }
 
@@ -56,7 +58,7 @@ pub(crate) enum KeysError {
 }
 
 impl IssuerKeys {
-    pub(super) fn new(name: &str, issuer: &Issuer) -> IssuerKeys {
+    pub(super) fn new(name: &str, issuer: &Issuer, proxy: Option<OutgoingProxy>) -> IssuerKeys {
         let stored = issuer.jwks.as_ref().and_then(KeySet::parse);
         let state = KeysState {
             keys: Arc::new(stored.unwrap_or_default()),
@@ -65,6 +67,7 @@ impl IssuerKeys {
         IssuerKeys {
             name: name.to_owned(),
             issuer: issuer.clone(),
+            proxy,
             state: watch::Sender::new(state),
         }
     }
@@ -111,7 +114,7 @@ impl IssuerKeys {
             // A task of its own, because the request that needs the keys may be cancelled.
             let keys = Arc::clone(self);
             tokio::spawn(async move {
-                let result = read_keys(&keys.issuer).await;
+                let result = read_keys(&keys.issuer, keys.proxy.as_ref()).await;
                 keys.state
                     .send_modify(|state| state.end_read(&keys.name, result));
             });
@@ -147,7 +150,10 @@ impl KeysState {
 }
 
 /// Requests the keys at the issuer's URL.
-pub(crate) async fn read_keys(issuer: &Issuer) -> Result<KeySet, KeysError> {
+pub(crate) async fn read_keys(
+    issuer: &Issuer,
+    proxy: Option<&OutgoingProxy>,
+) -> Result<KeySet, KeysError> {
     let failed = |error: reqwest::Error| match error.is_builder() {
         true => KeysError::Invalid(format!(
             "JwksUrl is not a valid URL: {}",
@@ -156,7 +162,11 @@ pub(crate) async fn read_keys(issuer: &Issuer) -> Result<KeySet, KeysError> {
         false => KeysError::Unavailable(error_chain(&error.without_url())),
     };
     let url = issuer.jwks_url.as_deref().unwrap_or_default();
-    let mut response = http_client(issuer)?.get(url).send().await.map_err(failed)?;
+    let mut response = http_client(issuer, proxy)?
+        .get(url)
+        .send()
+        .await
+        .map_err(failed)?;
     match response.status() {
         status if status.is_success() => {}
         status @ (StatusCode::UNAUTHORIZED
@@ -190,7 +200,10 @@ pub(crate) async fn read_keys(issuer: &Issuer) -> Result<KeySet, KeysError> {
 }
 
 /// Creates the client that requests the keys of an issuer.
-fn http_client(issuer: &Issuer) -> Result<reqwest::Client, KeysError> {
+fn http_client(
+    issuer: &Issuer,
+    proxy: Option<&OutgoingProxy>,
+) -> Result<reqwest::Client, KeysError> {
     let tls = match &issuer.ca {
         Some(ca) => tidings_tls::trust_authority(ca.as_bytes()).map_err(|error| {
             KeysError::Invalid(format!(
@@ -199,10 +212,16 @@ fn http_client(issuer: &Issuer) -> Result<reqwest::Client, KeysError> {
         })?,
         None => tidings_tls::trust_system().unwrap_or_else(|_| tidings_tls::trust_nobody()),
     };
+    // This also keeps the library from using the variables that name a proxy.
+    let proxy = proxy.cloned().unwrap_or_default();
+    let proxy = reqwest::Proxy::custom(move |target| {
+        let url = proxy.url_for(&target.as_str().parse().ok()?)?;
+        Some(format!("http://{}", url.trim_start_matches("http://")))
+    });
     reqwest::Client::builder()
         .tls_backend_preconfigured(tls.with_no_client_auth())
         .timeout(READ_TIMEOUT)
-        .no_proxy()
+        .proxy(proxy)
         .build()
         .map_err(|error| KeysError::Unavailable(error_chain(&error)))
 }
