@@ -457,11 +457,14 @@ impl ProcessOptions<'_> {
             .args(self.arguments)
             // Tests that need a pool enable it with --gossip.
             .env("TIDINGS_SERF_BIND", "off")
-            // The addresses of the tests' webhooks.
-            .env("TIDINGS_DELIVERY_ALLOW", "127.0.0.0/8\n10.99.0.0/24")
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log);
+        let config = std::fs::read_to_string(self.folder.join("config/test.toml"))?;
+        if !config.contains("[delivery]\nallow = []") {
+            // The addresses of the tests' webhooks.
+            command.env("TIDINGS_DELIVERY_ALLOW", "127.0.0.0/8\n10.99.0.0/24");
+        }
         if self.has_peers {
             command.args(["--peer", &text(peer)]);
         }

@@ -1,23 +1,65 @@
 //! Compatibility with released versions: their data directories can be opened, and their interfaces still exist.
 //!
 //! `fixtures/released/` has a folder for each of these releases. It contains two data directories that the release
-//! wrote, one until it stopped and one until it was killed, their contents, and a list of its interfaces.
+//! wrote, one until it stopped and one until it was killed, their contents, and a list of its interfaces. Since
+//! a1f3115, it also has a snapshot file. The programs for released Rust clients are in `crates/http/client/tests/released`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, Permissions};
 use std::io::Read;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use flate2::read::GzDecoder;
+use rustix::process::Signal;
 use serde::Deserialize;
-use serde_json::Value;
-use tidings_interop::{Agent, AgentOptions, tidings};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tidings_interop::{
+    Agent, AgentOptions, Namespace, RunningProgram, path_from_env, request, tidings,
+};
 
-fn release(file: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("fixtures/released/92a82fe")
-        .join(file)
+/// The commit of a release, and the format of its data directories.
+#[derive(Clone, Copy)]
+struct Release(&'static str, &'static str);
+
+const FIRST: Release = Release("92a82fe", "tidings data 1\n");
+const SECOND: Release = Release("a1f3115", "tidings data 2\n");
+
+/// The token of the agents in these tests.
+const TOKEN: &str = "4f6e20746f6b656e20666f722074657374";
+
+impl Release {
+    fn file(self, name: &str) -> PathBuf {
+        let releases = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/released");
+        releases.join(self.0).join(name)
+    }
+
+    fn decompress(self, name: &str) -> Result<Vec<u8>> {
+        let mut content = Vec::new();
+        GzDecoder::new(fs::File::open(self.file(name))?).read_to_end(&mut content)?;
+        Ok(content)
+    }
+
+    fn contents(self) -> Result<Contents> {
+        Ok(serde_json::from_slice(&self.decompress("want.json.gz")?)?)
+    }
+
+    /// Unpacks a data directory to `data` in a new folder.
+    fn unpack(self, archive: &str) -> Result<TempDir> {
+        let folder = tempfile::tempdir()?;
+        let unpacked = Command::new("tar")
+            .arg("-xzf")
+            .arg(self.file(archive))
+            .arg("-C")
+            .arg(folder.path())
+            .status()
+            .context("cannot run tar")?;
+        ensure!(unpacked.success(), "cannot unpack {archive}: {unpacked}");
+        Ok(folder)
+    }
 }
 
 /// The contents of both data directories.
@@ -28,40 +70,48 @@ struct Contents {
     webhooks: Vec<Value>,
     timeline: String,
     settings: Value,
+    access: Option<Access>,
+    /// The head of the chain of digests.
+    head: Option<Value>,
 }
 
-fn contents() -> Result<Contents> {
-    let mut text = String::new();
-    GzDecoder::new(std::fs::File::open(release("want.json.gz"))?).read_to_string(&mut text)?;
-    Ok(serde_json::from_str(&text)?)
+#[derive(Deserialize)]
+struct Access {
+    policies: Value,
+    /// May read and publish in the namespace `team-a`.
+    token: String,
 }
 
 /// The fields of a webhook that describe its progress, not its configuration.
 const WEBHOOK_PROGRESS: [&str; 5] = ["Failing", "Index", "Lag", "Rate", "State"];
 
-/// Starts an agent on this data directory and compares what it has with the expected contents.
-fn check_data_dir(archive: &str) -> Result<()> {
-    let folder = tempfile::tempdir()?;
-    let unpacked = Command::new("tar")
-        .arg("-xzf")
-        .arg(release(archive))
-        .arg("-C")
-        .arg(folder.path())
-        .status()
-        .context("cannot run tar")?;
-    ensure!(unpacked.success(), "cannot unpack {archive}: {unpacked}");
-    let agent = Agent::start_with(AgentOptions {
-        data_dir: Some(folder.path().join("data")),
+/// Starts an agent on `data` in this folder. It cannot reach the ports that the old webhooks name.
+fn start(folder: &Path, expected: &Contents) -> Result<Agent> {
+    let segment_bytes = &expected.settings["segment_bytes"];
+    Agent::start_with(AgentOptions {
+        config: format!("[store]\nsegment_bytes = \"{segment_bytes}B\"\n[delivery]\nallow = []\n"),
+        data_dir: Some(folder.join("data")),
+        token: Some(TOKEN.to_owned()),
         ..AgentOptions::default()
-    })?;
-    let expected = contents()?;
-    let format = std::fs::read_to_string(folder.path().join("data/format"))?;
-    assert_eq!(format, "tidings data 1\n", "the release can still open it");
+    })
+}
+
+/// Starts an agent on this data directory and compares what it has with the expected contents.
+fn check_data_dir(release: Release, archive: &str) -> Result<()> {
+    let folder = release.unpack(archive)?;
+    let expected = release.contents()?;
+    let agent = start(folder.path(), &expected)?;
+    let format = fs::read_to_string(folder.path().join("data/format"))?;
+    assert_eq!(format, release.1, "the release can still open it");
 
     let status = agent.get_json("/v1/status")?;
     assert_eq!(status["Timeline"]["Id"], expected.timeline.as_str());
     assert_eq!(status["Settings"], expected.settings);
 
+    check_contents(&agent, expected)
+}
+
+fn check_contents(agent: &Agent, expected: Contents) -> Result<()> {
     let mut stream = agent.stream("/v1/event/stream?from=beginning&namespace=*")?;
     for frame in &expected.history {
         assert_eq!(&stream.next_frame()?, frame);
@@ -84,17 +134,218 @@ fn check_data_dir(archive: &str) -> Result<()> {
         }
         assert!(new["Index"].as_u64() >= old["Index"].as_u64(), "{new}");
     }
+    if let Some(head) = expected.head {
+        let folder = tempfile::tempdir()?;
+        let file = folder.path().join("head.json");
+        fs::write(&file, head.to_string())?;
+        let (url, file) = (agent.url(), file.to_string_lossy());
+        printed(&[
+            "verify",
+            "--against",
+            &file,
+            "--addr",
+            &url,
+            "--token",
+            TOKEN,
+        ])?;
+    }
+    expected
+        .access
+        .map_or(Ok(()), |access| check_access(agent, &access))
+}
+
+/// The team's token has its rights and no others, and the ID of its event is still known.
+fn check_access(agent: &Agent, access: &Access) -> Result<()> {
+    let policies = agent.get_json("/v1/policies")?;
+    assert_eq!(
+        policies["Policies"][0]["Name"],
+        access.policies["Policies"][0]["Name"]
+    );
+    let publish = |namespace: &str| {
+        let event =
+            json!({"Topic": "Deploy", "Type": "Done", "Namespace": namespace, "Id": "of-team-a"});
+        let headers = [
+            ("X-Nomad-Token", &*access.token),
+            ("Content-Type", "application/json"),
+        ];
+        let body = json!({ "Events": [event] }).to_string();
+        request(
+            agent.address(),
+            "POST",
+            "/v1/events",
+            &headers,
+            body.as_bytes(),
+        )
+    };
+    let repeated = publish("team-a")?.json()?;
+    assert_eq!(
+        (&repeated["Index"], &repeated["Duplicate"]),
+        (&json!(718), &json!(true))
+    );
+    assert_eq!(publish("default")?.status, 403);
     Ok(())
 }
 
 #[test]
 fn data_directory_of_a_stopped_older_release_opens() -> Result<()> {
-    check_data_dir("stopped.tar.gz")
+    check_data_dir(FIRST, "stopped.tar.gz")?;
+    check_data_dir(SECOND, "stopped.tar.gz")
 }
 
 #[test]
 fn data_directory_of_a_killed_older_release_opens() -> Result<()> {
-    check_data_dir("killed.tar.gz")
+    check_data_dir(FIRST, "killed.tar.gz")?;
+    check_data_dir(SECOND, "killed.tar.gz")
+}
+
+/// Restores the snapshot file of a1f3115 to `data` in a new folder.
+fn restore() -> Result<TempDir> {
+    let folder = tempfile::tempdir()?;
+    let path = |name: &str| folder.path().join(name).display().to_string();
+    fs::write(path("old.snap"), SECOND.decompress("snapshot.snap.gz")?)?;
+    printed(&[
+        "snapshot",
+        "restore",
+        &path("old.snap"),
+        "--data-dir",
+        &path("data"),
+    ])?;
+    Ok(folder)
+}
+
+#[test]
+fn snapshot_file_of_an_older_release_is_restored() -> Result<()> {
+    let folder = restore()?;
+    let mut expected = SECOND.contents()?;
+    // The file was saved before this webhook had recorded its progress past the last frame.
+    expected.webhooks[0]["Index"] = json!(718);
+    check_contents(&start(folder.path(), &expected)?, expected)
+}
+
+/// Writes a configuration for 92a82fe, which opens every port that this release left without protection.
+fn open_configuration(folder: &Path) -> Result<String> {
+    let token = folder.join("token");
+    fs::write(&token, TOKEN)?;
+    fs::set_permissions(&token, Permissions::from_mode(0o644))?;
+    Ok(format!(
+        "[http]\ntoken_file = {token:?}\n[server]\nenabled = true\nbootstrap_expect = 1\n\
+         [peers]\naddress = \"0.0.0.0:7481\"\nadvertise = \"127.0.0.1:7481\"\n\
+         [serf]\nbind = \"0.0.0.0:7946\"\nadvertise = \"127.0.0.1:7946\"\nrpc_addr = \"0.0.0.0:7373\"\n\
+         [gluster]\nudp = [\"0.0.0.0:24009\"]\n"
+    ))
+}
+
+/// Checks that configuration with `data` in this folder. Returns the errors and warnings.
+fn check_open_configuration(folder: &Path) -> Result<(bool, String)> {
+    let file = folder.join("open.toml");
+    fs::write(&file, open_configuration(folder)?)?;
+    let output = Command::new(tidings()?)
+        .args([
+            "config",
+            "check",
+            "--quiet",
+            "--http",
+            "0.0.0.0:7480",
+            "--config",
+        ])
+        .arg(file)
+        .arg("--data-dir")
+        .arg(folder.join("data"))
+        .output()?;
+    Ok((output.status.success(), String::from_utf8(output.stderr)?))
+}
+
+#[test]
+fn unprotected_ports_of_the_first_release_start_with_warnings() -> Result<()> {
+    // Nothing can reach the ports in this namespace.
+    let namespace = Namespace::new()?;
+    let _inside = namespace.enter()?;
+    let loopback = Command::new(path_from_env("TIDINGS_IP")?)
+        .args(["link", "set", "lo", "up"])
+        .status()?;
+    ensure!(loopback.success(), "cannot enable the loopback interface");
+
+    let folder = FIRST.unpack("stopped.tar.gz")?;
+    let file = folder.path().join("open.toml");
+    // Compression changes the data format, so that it no longer shows the release.
+    for more in ["", "[store]\nlog_compression = \"lz4\"\n", ""] {
+        fs::write(&file, open_configuration(folder.path())? + more)?;
+        let agent = RunningProgram::start(
+            Command::new(tidings()?)
+                .args([
+                    "agent",
+                    "--node",
+                    "old",
+                    "--http",
+                    "0.0.0.0:7480",
+                    "--config",
+                ])
+                .arg(&file)
+                .arg("--data-dir")
+                .arg(folder.path().join("data")),
+        )?;
+        let publish = ["publish", "Test", "Told", "--retry", "60", "--token", TOKEN];
+        let published = printed(&[&publish[..], &["--addr", "127.0.0.1:7480"]].concat());
+        agent.signal(Signal::TERM)?;
+        let ended = agent.finish()?;
+        let log = ended.lines.join("\n") + &ended.stderr;
+        published.with_context(|| log.clone())?;
+        for setting in ["peers.address", "serf.bind", "serf.rpc_addr", "gluster.udp"] {
+            let warning = format!("{setting}: anyone who can");
+            ensure!(log.contains(&warning), "no warning about {setting}: {log}");
+        }
+        ensure!(
+            log.contains("mode 644"),
+            "no warning about the token: {log}"
+        );
+    }
+    let format = fs::read_to_string(folder.path().join("data/format"))?;
+    assert_ne!(format, FIRST.1);
+    Ok(())
+}
+
+#[test]
+fn unprotected_ports_of_later_installations_are_refused() -> Result<()> {
+    let first = FIRST.unpack("killed.tar.gz")?;
+    let (is_valid, warnings) = check_open_configuration(first.path())?;
+    ensure!(
+        is_valid && warnings.contains("92a82fe created"),
+        "{warnings}"
+    );
+    // No release has allowed this port without a token.
+    let data = first.path().join("data").display().to_string();
+    let open_api = printed(&[
+        "config",
+        "check",
+        "--http",
+        "0.0.0.0:7480",
+        "--data-dir",
+        &data,
+    ]);
+    ensure!(open_api.is_err_and(|error| error.to_string().contains("no token protects it")));
+
+    // Without compression, a new directory has the same format as one of the first release.
+    let uncompressed = tempfile::tempdir()?;
+    Agent::start_with(AgentOptions {
+        config: "[store]\nlog_compression = \"none\"\n".to_owned(),
+        data_dir: Some(uncompressed.path().join("data")),
+        ..AgentOptions::default()
+    })?
+    .stop()?;
+    let (empty, second) = (tempfile::tempdir()?, SECOND.unpack("stopped.tar.gz")?);
+    for (name, folder) in [
+        ("empty", empty),
+        ("a1f3115", second),
+        ("uncompressed", uncompressed),
+        ("restored", restore()?),
+    ] {
+        let (is_valid, errors) = check_open_configuration(folder.path())?;
+        ensure!(
+            !is_valid && errors.contains("peers.insecure = true"),
+            "{name}: {errors}"
+        );
+    }
+    Ok(())
 }
 
 /// All names that programs, scripts and configurations use.
@@ -185,8 +436,12 @@ fn missing(
 
 #[test]
 fn released_interfaces_still_exist() -> Result<()> {
-    let released: Interfaces =
-        serde_json::from_str(&std::fs::read_to_string(release("surface.json"))?)?;
+    check_interfaces(FIRST)?;
+    check_interfaces(SECOND)
+}
+
+fn check_interfaces(release: Release) -> Result<()> {
+    let released: Interfaces = serde_json::from_slice(&fs::read(release.file("surface.json"))?)?;
 
     let mut verbs = BTreeMap::new();
     for verb in released.verbs.keys() {

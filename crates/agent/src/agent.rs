@@ -94,6 +94,10 @@ impl Agent {
                 path: config.node.data_dir.to_string(),
                 source,
             })?;
+        if let Err(error) = config.node.installation.record(data_dir.path()) {
+            // A full disk must not prevent the start. The next one tries again.
+            warn!(%error, "cannot record which release created the data directory");
+        }
         check_open_file_limit(&config);
         let (has_token, path) = (token.is_some(), data_dir.path());
         let mut http = config.http.address;

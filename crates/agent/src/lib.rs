@@ -49,6 +49,7 @@ mod wiring;
 
 pub use agent::Agent;
 pub use certificates::check_certificates;
+pub use config::Installation;
 pub use config::{
     BrokerConfig, Config, ConfigError, DATA_DIR_DEFAULT, DataDir, DeliveryConfig,
     GOSSIP_ADDRESS_DEFAULT, GlusterConfig, HTTP_ADDRESS_DEFAULT, HttpConfig, Layers, LimitsConfig,

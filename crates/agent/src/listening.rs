@@ -47,7 +47,7 @@ impl Listening {
 pub const LISTENING_FILE: &str = "listening.json";
 
 /// A file that occupies the space for the next `listening.json`, in case the disk is full then.
-const SPARE_FILE: &str = "listening.spare";
+pub(crate) const SPARE_FILE: &str = "listening.spare";
 /// More than the content, so that a file system allocates a block.
 const SPARE_BYTES: usize = 4096;
 

@@ -100,10 +100,12 @@ pub fn configured_token(http: &HttpConfig) -> Result<Option<TokenFile>, TokenErr
     let file = read_token(path)?;
     match file.warning {
         // If only this machine can reach the API, the token gives other machines no access.
-        Some(sentence) if is_exposed(http) => Err(TokenError::Exposed {
-            path: path.clone(),
-            sentence,
-        }),
+        Some(sentence) if is_exposed(http) && !http.allows_readable_token_file => {
+            Err(TokenError::Exposed {
+                path: path.clone(),
+                sentence,
+            })
+        }
         _ => Ok(Some(file)),
     }
 }

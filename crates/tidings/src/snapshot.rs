@@ -10,8 +10,9 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
+use tidings_agent::Installation;
 use tidings_client::{Client, SaveFreshness, SaveRequest, StateRestored};
-use tidings_raft::{SnapshotInfo, create_cluster_from_snapshot};
+use tidings_raft::{LogCompression, SnapshotInfo, create_cluster_from_snapshot};
 
 use self::encryption::SnapshotSecret;
 use self::file::{SecretRemoval, SnapshotFile, SnapshotWriter, VerifiedSnapshot, progress_bar};
@@ -246,6 +247,8 @@ async fn create_cluster(args: RestoreArgs, data_dir: &Path) -> anyhow::Result<()
     };
     let secret = SnapshotSecret::read(args.key_file.as_deref())?;
     let file = SnapshotFile::open(&args.file, secret).await?;
+    // Afterwards, the restored files would look like those of the first release.
+    let installation = Installation::of(data_dir, LogCompression::default());
     let info = file
         .read_with(|reader| create_cluster_from_snapshot(data_dir, &node, reader))
         .await
@@ -256,6 +259,9 @@ async fn create_cluster(args: RestoreArgs, data_dir: &Path) -> anyhow::Result<()
                 data_dir.display()
             )
         })?;
+    installation
+        .record(data_dir)
+        .with_context(|| format!("cannot write to {}", data_dir.display()))?;
     output::print_response(&info, args.output, |info, _| {
         create_summary(info, data_dir, &node)
     })

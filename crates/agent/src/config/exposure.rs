@@ -3,11 +3,13 @@
 //! The ports of `serf.config_file` are not checked here: with the file of an existing Serf agent, this agent starts as
 //! that one does, and logs a warning (`AgentSockets::open_ports`). Gluster's UDP port has no authentication; `gluster.udp_from` limits
 //! the senders instead.
+//!
+//! The first release only checked the HTTP port. With a data directory that it created, the other ports cause warnings.
 
 use std::net::SocketAddr;
 
 use crate::config::conflicts::Conflict;
-use crate::config::{Config, HttpConfig, PeersConfig, SerfConfig};
+use crate::config::{Config, DataDir, HttpConfig, Installation, PeersConfig, SerfConfig};
 
 /// A port without protection that other machines can reach.
 struct OpenPort {
@@ -25,9 +27,39 @@ struct OpenPort {
     risk: &'static str,
 }
 
+/// Why a port is open that a new installation would have to protect.
+const BECAUSE_OF_FIRST_RELEASE: &str =
+    "this is allowed only because the release 92a82fe created the data directory";
+
+impl OpenPort {
+    /// Whether the installation is older than the rule for this port.
+    fn is_exempt(&self, config: &Config) -> bool {
+        config.node.installation == Installation::FirstRelease && self.setting != "http.address"
+    }
+}
+
+/// Examines the data directory, and restores the defaults of the release that created it. Returns a warning if that
+/// opens Gluster's port. `has_udp_from`: the user has set `gluster.udp_from`.
+pub(super) fn apply_installation(config: &mut Config, has_udp_from: bool) -> Option<String> {
+    if let DataDir::At(path) = &config.node.data_dir {
+        config.node.installation = Installation::of(path, config.store.log_compression);
+    }
+    if config.node.installation != Installation::FirstRelease {
+        return None;
+    }
+    config.http.allows_readable_token_file = true;
+    let mut addresses = config.gluster.udp.iter().flat_map(|text| text.parse());
+    let exposed = addresses.find(|address| !has_udp_from && !is_loopback(*address))?;
+    config.gluster.udp_from = vec!["0.0.0.0/0".to_owned(), "::/0".to_owned()];
+    Some(format!(
+        "gluster.udp: anyone who can reach {exposed} may send events; {BECAUSE_OF_FIRST_RELEASE}; set \
+         gluster.udp_from to the networks of clients that mount a volume, or to []"
+    ))
+}
+
 /// Ports that must not be open.
 pub(super) fn conflicts(config: &Config) -> impl Iterator<Item = Conflict> {
-    let ports = open_ports(config).filter(|port| !port.insecure.1);
+    let ports = open_ports(config).filter(|port| !port.insecure.1 && !port.is_exempt(config));
     ports.map(|port| {
         let OpenPort {
             setting,
@@ -47,15 +79,24 @@ pub(super) fn conflicts(config: &Config) -> impl Iterator<Item = Conflict> {
     })
 }
 
-/// A warning for each port that is open because the configuration allows it.
+/// A warning for each port that is open because the configuration or the installation allows it.
 pub(super) fn warnings(config: &Config) -> impl Iterator<Item = String> {
-    let ports = open_ports(config).filter(|port| port.insecure.1);
-    ports.map(|port| {
-        let (insecure, _) = port.insecure;
-        format!(
-            "{insecure}: anyone who can connect to {} may {}",
-            port.value, port.risk
-        )
+    open_ports(config).filter_map(|port| {
+        let is_exempt = port.is_exempt(config);
+        let OpenPort {
+            setting,
+            value,
+            remedy,
+            insecure: (insecure, is_allowed),
+            risk,
+            ..
+        } = port;
+        let anyone = format!("anyone who can connect to {value} may {risk}");
+        match is_allowed {
+            true => Some(format!("{insecure}: {anyone}")),
+            false => is_exempt
+                .then(|| format!("{setting}: {anyone}; {BECAUSE_OF_FIRST_RELEASE}; set {remedy}")),
+        }
     })
 }
 

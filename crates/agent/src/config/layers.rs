@@ -236,6 +236,9 @@ impl Loading {
     fn finish(mut self) -> Result<LoadedConfig, ConfigError> {
         // Conflicts that involve invalid values would only distract.
         if self.problems.is_empty() {
+            let has_udp_from = self.origins.contains_key("gluster.udp_from");
+            let kept = exposure::apply_installation(&mut self.config, has_udp_from);
+            self.warnings.extend(kept);
             self.check_conflicts();
             self.warnings.extend(exposure::warnings(&self.config));
         }

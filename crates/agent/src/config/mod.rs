@@ -11,6 +11,7 @@ pub(crate) mod conflicts;
 pub(crate) mod exposure;
 mod file;
 mod formats;
+mod installation;
 mod layers;
 mod nomad_clusters;
 mod origin;
@@ -21,6 +22,7 @@ mod setting;
 mod tls_conflicts;
 mod units;
 
+pub use installation::Installation;
 pub use layers::{ConfigError, Layers, LoadedConfig};
 pub use origin::{Origin, Problem};
 pub use reference::{reference, sample};

@@ -72,6 +72,8 @@ pub struct Collector {
     sidecar: Option<Sidecar>,
     /// The directory for allocations in the configuration of the Nomad agent, if it is known.
     nomad_alloc_dir: Option<PathBuf>,
+    /// Whether the data directory may be older than the setting `listen_insecure`.
+    is_early_installation: bool,
 }
 
 /// The configuration for the current tasks, and how it differs from the written one.
@@ -132,6 +134,7 @@ impl Collector {
             shipper,
             sidecar: None,
             nomad_alloc_dir: None,
+            is_early_installation: saved.is_early_installation,
             config,
         })
     }
@@ -205,7 +208,7 @@ impl Collector {
     /// Only for problems that the operator must solve: the listen address is in use, or a directory is not writable.
     pub async fn run(mut self, stop: impl Future<Output = ()>) -> Result<(), Error> {
         if let Some(address) = &self.config.listen {
-            let is_insecure = self.config.listen_insecure;
+            let is_insecure = self.config.listen_insecure || self.is_early_installation;
             health_server::start(address, is_insecure, self.status.clone()).await?;
         }
         self.save()?;
@@ -682,6 +685,7 @@ impl Collector {
             node_id: self.node.id.clone(),
             tracker: self.tracker.clone(),
             files: self.out.as_ref().map(OutDir::generated).unwrap_or_default(),
+            is_early_installation: self.is_early_installation,
         };
         saved.save(&self.config.data_dir)
     }

@@ -36,7 +36,7 @@ pub(crate) async fn start(
                  or listen on 127.0.0.1"
             )));
         }
-        warn!("listen_insecure: anyone who can connect to {bound} may read /health and /metrics");
+        warn!("listen: anyone who can connect to {bound} may read /health and /metrics");
     }
     info!(address = %bound, "serving /health and /metrics");
     tokio::spawn(async move {

@@ -16,6 +16,13 @@ pub(crate) struct SavedState {
     pub(crate) node_id: String,
     pub(crate) tracker: Tracker,
     pub(crate) files: BTreeSet<String>,
+    /// Whether a release created the file that did not write this field. The first one had no `listen_insecure`.
+    #[serde(default = "yes")]
+    pub(crate) is_early_installation: bool,
+}
+
+fn yes() -> bool {
+    true
 }
 
 fn path(data_dir: &Path) -> PathBuf {
@@ -39,5 +46,22 @@ impl SavedState {
         fs::create_dir_all(data_dir).map_err(Error::file("create", data_dir))?;
         let bytes = serde_json::to_vec(self).expect("all map keys are strings");
         replace_file(&path(data_dir), &bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_state_of_a_released_collector_is_an_early_installation() {
+        let folder = tempfile::tempdir().unwrap();
+        let is_early_after_restart = || {
+            SavedState::load(folder.path()).save(folder.path()).unwrap();
+            SavedState::load(folder.path()).is_early_installation
+        };
+        assert!(!is_early_after_restart());
+        fs::write(path(folder.path()), r#"{"node_id":"n1","files":[]}"#).unwrap();
+        assert!(is_early_after_restart());
     }
 }

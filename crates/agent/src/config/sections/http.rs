@@ -18,6 +18,9 @@ pub struct HttpConfig {
     /// Whether to use a free port if the one of `address` is in use. No setting controls this: `--dev`
     /// turns it on unless an address is configured.
     pub free_port_when_taken: bool,
+    /// Whether a token file that every user can read only causes a warning, at any address. No setting controls
+    /// this: it is on for a data directory of the first release.
+    pub allows_readable_token_file: bool,
     /// File with the bearer token that every request must carry.
     pub token_file: Option<PathBuf>,
     /// Allows an address that other machines can reach without a token.
@@ -64,6 +67,7 @@ impl Default for HttpConfig {
             address: HTTP_ADDRESS_DEFAULT,
             advertise: None,
             free_port_when_taken: false,
+            allows_readable_token_file: false,
             token_file: None,
             insecure: false,
             tls_cert: None,

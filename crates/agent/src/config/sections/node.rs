@@ -1,6 +1,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use crate::config::Installation;
 use crate::config::formats::{Directory, NodeName};
 use crate::config::setting::{Field, Section, Setting};
 
@@ -11,6 +12,8 @@ pub struct NodeConfig {
     pub name: String,
     /// Directory for all stored data.
     pub data_dir: DataDir,
+    /// Which release created that directory. No setting controls this.
+    pub installation: Installation,
 }
 
 /// The data directory of an agent.
@@ -33,6 +36,7 @@ impl Default for NodeConfig {
         NodeConfig {
             name: host_name(),
             data_dir: DataDir::At(PathBuf::from(DATA_DIR_DEFAULT)),
+            installation: Installation::default(),
         }
     }
 }
