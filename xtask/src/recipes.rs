@@ -77,6 +77,12 @@ pub fn test(workspace: &Workspace) -> ExitCode {
         "a day",
         day.env("TIDINGS_BIN", workspace.tidings("release")),
     );
+    // Its feature changes a type that the other tests use.
+    let first_client = "--features tidings-event/without-publisher --test released_92a82fe";
+    steps.test(
+        "program for the first Rust client",
+        tests(workspace, &tools).args(first_client.split(' ')),
+    );
     instructions::check(workspace, &mut steps);
     vrl_step(workspace, &mut steps);
     steps.test("ring under loom", &mut loom(workspace, &["--", "loom"]));
