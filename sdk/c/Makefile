@@ -7,6 +7,7 @@ VERSION = 0.1.0
 BUILD ?= build
 # On macOS, programs contain the library.
 SHARED = $(if $(filter Darwin,$(shell uname)),,libtidings.so)
+DESCRIBE = sed 's|@PREFIX@|$(PREFIX)|; s|@LIBDIR@|$(LIBDIR)|; s|@VERSION@|$(VERSION)|' tidings.pc.in
 
 all: $(BUILD)/libtidings.a $(SHARED:%=$(BUILD)/%) $(BUILD)/tidings.pc
 
@@ -22,13 +23,15 @@ $(BUILD)/libtidings.so: $(BUILD)/tidings.o
 
 $(BUILD)/tidings.pc: tidings.pc.in Makefile
 	@mkdir -p $(BUILD)
-	sed 's|@PREFIX@|$(PREFIX)|; s|@LIBDIR@|$(LIBDIR)|; s|@VERSION@|$(VERSION)|' tidings.pc.in > $@
+	$(DESCRIBE) > $@
 
+# `make install` can have another PREFIX than `make` had, so it writes its own tidings.pc.
 install: all
 	install -d $(DESTDIR)$(PREFIX)/include $(DESTDIR)$(LIBDIR)/pkgconfig
 	install -m 644 tidings.h $(DESTDIR)$(PREFIX)/include
 	install -m 644 $(BUILD)/libtidings.a $(DESTDIR)$(LIBDIR)
-	install -m 644 $(BUILD)/tidings.pc $(DESTDIR)$(LIBDIR)/pkgconfig
+	$(DESCRIBE) > $(DESTDIR)$(LIBDIR)/pkgconfig/tidings.pc
+	chmod 644 $(DESTDIR)$(LIBDIR)/pkgconfig/tidings.pc
 ifneq ($(SHARED),)
 	install -m 755 $(BUILD)/$(SHARED) $(DESTDIR)$(LIBDIR)/$(SHARED).$(VERSION)
 	ln -sf $(SHARED).$(VERSION) $(DESTDIR)$(LIBDIR)/$(SHARED).0

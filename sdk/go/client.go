@@ -16,7 +16,6 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -32,8 +31,8 @@ const (
 	errorBytesMax = 1 << 20
 )
 
-// Client uses the HTTP API of the agents of one cluster. If one does not respond, it tries the next. The zero value is
-// ready to use. A Client is safe for concurrent use.
+// Client uses the HTTP API of the agents of one cluster. It uses the same agent until a request fails, and then tries the
+// next. The zero value is ready to use. A Client is safe for concurrent use.
 type Client struct {
 	// Addresses of the agents, such as "http://s1:7480" or "https://s1:7480". If empty, the addresses in the environment variable
 	// TIDINGS_ADDR, separated by commas, or AddressDefault.
@@ -44,20 +43,20 @@ type Client struct {
 	// Namespace to publish to and to follow, unless an event or a subscription names another one. If empty, the environment
 	// variable TIDINGS_NAMESPACE, or that of the agent, which is "default".
 	Namespace string
-	// TLSConfig is for addresses with https://. If nil, TLSConfigFromEnv provides it. Do not change it after the first
-	// request.
+	// TLSConfig is for addresses with https://. If nil, TLSConfigFromEnv provides it, again whenever one of its files
+	// has changed. Do not change it after the first request.
 	TLSConfig *tls.Config
 	// HTTP sends the requests. If nil, the client uses TLSConfig and otherwise the settings of http.DefaultTransport. It
 	// must not have a Timeout, which would end streams.
 	HTTP *http.Client
 
+	// turn selects the agent in use.
 	turn atomic.Uint64
 	// Whether any agent has responded, and whether a warning says that none does.
 	isAgentKnown, hasWarned atomic.Bool
 
-	tlsOnce sync.Once
-	tlsHTTP *http.Client
-	tlsErr  error
+	https     httpsClients
+	tokenFile tokenFile
 }
 
 // Frame contains the events that are recorded under one index.
@@ -114,27 +113,42 @@ func (client *Client) Publish(ctx context.Context, events ...Event) (index uint6
 	if err != nil {
 		return 0, err
 	}
-	failures := 0
-	began := time.Now()
-	err = retry(ctx, client.agents(), func() (bool, error) {
-		response, err := client.send(ctx, http.MethodPost, "/v1/events", body)
-		if err != nil {
-			client.report(began, err)
-			if errors.As(err, new(*misconfigured)) {
-				failures++
-			}
-			return failures >= client.agents(), err
+	agents, failures, timeouts := client.agents(), 0, 0
+	began, limit := time.Now(), firstAttemptTime(ctx, agents)
+	err = retry(ctx, agents, func() (bool, error) {
+		attempt := client.newAttempt(ctx, limit<<min(timeouts/agents, attemptDoublingsMax))
+		defer attempt.end()
+		index, err = client.publish(attempt, body)
+		if err == nil || errors.As(err, new(*Refused)) {
+			return true, err
 		}
-		defer response.Body.Close()
-		var answer struct{ Index uint64 }
-		if response.StatusCode < 300 {
-			err = json.NewDecoder(response.Body).Decode(&answer)
-			index = answer.Index
-			return err == nil, err
+		err = attempt.reason(err)
+		client.leave(attempt)
+		client.report(began, err)
+		if errors.As(err, new(*silent)) {
+			timeouts++
 		}
-		return !isTransient(response.StatusCode), errorOf(response)
+		if errors.As(err, new(*misconfigured)) {
+			failures++
+		}
+		return failures >= agents, err
 	})
 	return index, err
+}
+
+// publish sends events once.
+func (client *Client) publish(attempt *attempt, body []byte) (uint64, error) {
+	response, err := client.send(attempt, http.MethodPost, "/v1/events", body)
+	if err != nil {
+		return 0, err
+	}
+	defer response.Body.Close()
+	if response.StatusCode >= 300 {
+		return 0, errorOf(response)
+	}
+	var answer struct{ Index uint64 }
+	err = json.NewDecoder(response.Body).Decode(&answer)
+	return answer.Index, err
 }
 
 // Subscribe follows the timeline until ctx is done or the loop ends. It reconnects after a lost connection, without
@@ -155,7 +169,8 @@ func (client *Client) Subscribe(ctx context.Context, subscription Subscription) 
 		}
 		for {
 			before := place
-			err := client.follow(ctx, subscription, &place, &timeline, onFrame)
+			attempt := client.newAttempt(ctx, heartbeat*5/2)
+			err := attempt.reason(client.follow(attempt, subscription, &place, &timeline, onFrame))
 			var refused *Refused
 			if errors.As(err, new(*misconfigured)) {
 				failures++
@@ -175,6 +190,7 @@ func (client *Client) Subscribe(ctx context.Context, subscription Subscription) 
 			case place != before:
 				delays = newDelays(client.agents())
 			}
+			client.leave(attempt)
 			client.report(began, err)
 			select {
 			case <-ctx.Done():
@@ -185,12 +201,9 @@ func (client *Client) Subscribe(ctx context.Context, subscription Subscription) 
 }
 
 // follow reads one stream until it ends, and advances place.
-func (client *Client) follow(ctx context.Context, subscription Subscription, place *Place, timeline *string, onFrame func(Frame) bool) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	silence := time.AfterFunc(heartbeat*5/2, cancel)
-	defer silence.Stop()
-	response, err := client.send(ctx, http.MethodGet, "/v1/event/stream?"+subscription.query(*place), nil)
+func (client *Client) follow(attempt *attempt, subscription Subscription, place *Place, timeline *string, onFrame func(Frame) bool) error {
+	defer attempt.end()
+	response, err := client.send(attempt, http.MethodGet, "/v1/event/stream?"+subscription.query(*place), nil)
 	if err != nil {
 		return err
 	}
@@ -206,27 +219,28 @@ func (client *Client) follow(ctx context.Context, subscription Subscription, pla
 		return fmt.Errorf("%w: the agent has timeline %s, not %s", ErrGone, found, *timeline)
 	}
 	*timeline = found
-	lines := bufio.NewReader(response.Body)
+	lines := bufio.NewReader(streamReader{attempt, response.Body})
 	for {
 		line, err := lines.ReadBytes('\n')
 		if err != nil {
 			return err
 		}
-		silence.Reset(heartbeat * 5 / 2)
-		var frame Frame
+		var frame struct {
+			Index  *uint64
+			Events []Recorded
+		}
 		if err := json.Unmarshal(line, &frame); err != nil {
 			return err
 		}
-		// A heartbeat has no events. Its index is how far the agent has searched the timeline.
-		if len(frame.Events) > 0 {
-			// The caller may take any time to process the frame.
-			silence.Stop()
-			if !onFrame(frame) {
-				return nil
-			}
-			silence.Reset(heartbeat * 5 / 2)
+		// The heartbeat {} has no index.
+		if frame.Index == nil || place.isSet && *frame.Index <= place.after {
+			continue
 		}
-		*place = After(frame.Index)
+		// A heartbeat has no events. Its index is how far the agent has searched the timeline.
+		if len(frame.Events) > 0 && !onFrame(Frame{*frame.Index, frame.Events}) {
+			return nil
+		}
+		*place = After(*frame.Index)
 	}
 }
 
@@ -275,15 +289,24 @@ func (client *Client) addresses() []string {
 // agents returns the number of agents.
 func (client *Client) agents() int { return len(client.addresses()) }
 
-// send sends a request to the next agent.
-func (client *Client) send(ctx context.Context, method, path string, body []byte) (*http.Response, error) {
+// address returns the address of the agent for a turn.
+func (client *Client) address(turn uint64) string {
 	addresses := client.addresses()
-	turn := client.turn.Add(1) - 1
 	address := strings.TrimRight(strings.TrimSpace(addresses[turn%uint64(len(addresses))]), "/")
 	if !strings.Contains(address, "://") {
-		address = "http://" + address
+		return "http://" + address
 	}
-	request, err := http.NewRequestWithContext(ctx, method, address+path, bytes.NewReader(body))
+	return address
+}
+
+// leave selects the next agent after a failed attempt, unless another one has done so already.
+func (client *Client) leave(attempt *attempt) {
+	client.turn.CompareAndSwap(attempt.turn, attempt.turn+1)
+}
+
+// send sends the request of an attempt.
+func (client *Client) send(attempt *attempt, method, path string, body []byte) (*http.Response, error) {
+	request, err := http.NewRequestWithContext(attempt.ctx, method, attempt.address+path, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
@@ -299,7 +322,7 @@ func (client *Client) send(ctx context.Context, method, path string, body []byte
 	}
 	sender := client.HTTP
 	if sender == nil && request.URL.Scheme == "https" {
-		if sender, err = client.httpsClient(); err != nil {
+		if sender, err = client.https.get(client.TLSConfig); err != nil {
 			return nil, err
 		}
 	}
@@ -309,6 +332,9 @@ func (client *Client) send(ctx context.Context, method, path string, body []byte
 	response, err := sender.Do(request)
 	if err == nil {
 		client.isAgentKnown.Store(true)
+	} else if errors.As(attempt.reason(err), new(*silent)) {
+		// The other connections to that agent are probably dead too.
+		sender.CloseIdleConnections()
 	}
 	return response, explain(err)
 }
@@ -318,21 +344,6 @@ func (client *Client) report(began time.Time, err error) {
 	if !client.isAgentKnown.Load() && time.Since(began) > warningDelay && client.hasWarned.CompareAndSwap(false, true) {
 		slog.Warn("no agent responds; still trying. TIDINGS_ADDR selects another one", "error", err)
 	}
-}
-
-func (client *Client) token() (string, error) {
-	if client.Token != "" {
-		return client.Token, nil
-	}
-	path := os.Getenv("TIDINGS_TOKEN_FILE")
-	if token := os.Getenv("TIDINGS_TOKEN"); token != "" || path == "" {
-		return token, nil
-	}
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return "", &misconfigured{fmt.Errorf("TIDINGS_TOKEN_FILE: %w", err)}
-	}
-	return strings.TrimSpace(string(text)), nil
 }
 
 // errorOf parses an error response, which is JSON or plain text. The error is a [*Refused], or a [*busy] if the same

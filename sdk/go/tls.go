@@ -8,6 +8,9 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
+	"sync"
+	"time"
 )
 
 // TLSConfigFromEnv returns the configuration for https:// addresses that these environment variables describe:
@@ -20,30 +23,19 @@ import (
 // All files are in PEM. Without the first two, the client trusts the CA certificates of the system.
 func TLSConfigFromEnv() (*tls.Config, error) {
 	config := &tls.Config{ServerName: os.Getenv("TIDINGS_TLS_SERVER_NAME")}
-	var files []string
-	if file := os.Getenv("TIDINGS_CACERT"); file != "" {
-		files = append(files, file)
-	}
-	if directory := os.Getenv("TIDINGS_CAPATH"); directory != "" {
-		entries, err := os.ReadDir(directory)
-		if err != nil {
-			return nil, fmt.Errorf("TIDINGS_CAPATH: %w", err)
-		}
-		for _, entry := range entries {
-			if !entry.IsDir() {
-				files = append(files, filepath.Join(directory, entry.Name()))
-			}
-		}
+	files, err := authorityFiles()
+	if err != nil {
+		return nil, err
 	}
 	if files != nil {
 		config.RootCAs = x509.NewCertPool()
 		found := false
 		for _, file := range files {
-			text, err := os.ReadFile(file)
+			text, err := readText(file)
 			if err != nil {
 				return nil, fmt.Errorf("cannot read the CA certificates: %w", err)
 			}
-			found = config.RootCAs.AppendCertsFromPEM(text) || found
+			found = config.RootCAs.AppendCertsFromPEM([]byte(text)) || found
 		}
 		if !found {
 			return nil, errors.New("the files in TIDINGS_CACERT and TIDINGS_CAPATH contain no CA certificate in PEM")
@@ -54,7 +46,7 @@ func TLSConfigFromEnv() (*tls.Config, error) {
 		if key == "" {
 			key = certificate
 		}
-		pair, err := tls.LoadX509KeyPair(certificate, key)
+		pair, err := readKeyPair(certificate, key)
 		if err != nil {
 			return nil, fmt.Errorf("TIDINGS_CLIENT_CERT, TIDINGS_CLIENT_KEY: %w", err)
 		}
@@ -63,26 +55,99 @@ func TLSConfigFromEnv() (*tls.Config, error) {
 	return config, nil
 }
 
+// authorityFiles returns the files of TIDINGS_CACERT and TIDINGS_CAPATH.
+func authorityFiles() (files []string, err error) {
+	if file := os.Getenv("TIDINGS_CACERT"); file != "" {
+		files = append(files, file)
+	}
+	if directory := os.Getenv("TIDINGS_CAPATH"); directory != "" {
+		entries, err := os.ReadDir(directory)
+		if err != nil {
+			return nil, fmt.Errorf("TIDINGS_CAPATH: %w", err)
+		}
+		for _, entry := range entries {
+			// Stat follows links: the volumes of Kubernetes have one to a directory.
+			file := filepath.Join(directory, entry.Name())
+			if info, err := os.Stat(file); err != nil || !info.IsDir() {
+				files = append(files, file)
+			}
+		}
+	}
+	return files, nil
+}
+
+func readKeyPair(certificateFile, keyFile string) (tls.Certificate, error) {
+	certificate, err := readText(certificateFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	key, err := readText(keyFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair([]byte(certificate), []byte(key))
+}
+
 // misconfigured is an error that lasts until a person changes the configuration.
 type misconfigured struct{ error }
 
 func (err *misconfigured) Unwrap() error { return err.error }
 
-// httpsClient returns the client for agents with https:// addresses.
-func (client *Client) httpsClient() (*http.Client, error) {
-	client.tlsOnce.Do(func() {
-		config := client.TLSConfig
-		if config == nil {
-			if config, client.tlsErr = TLSConfigFromEnv(); client.tlsErr != nil {
-				client.tlsErr = &misconfigured{client.tlsErr}
-				return
-			}
+// The client sends a ping on an HTTP/2 connection that has been silent, and closes it if the answer is missing. That also
+// removes a dead connection if the deadline of each call is shorter than attemptTime.
+const (
+	pingAfter   = 10 * time.Second
+	pingTimeout = 5 * time.Second
+)
+
+// httpsClients provides the client for agents with https:// addresses, and replaces it when its files have changed.
+type httpsClients struct {
+	lock sync.Mutex
+	last lastGood[*http.Client]
+	// The versions of the files that the client uses.
+	versions []os.FileInfo
+}
+
+// get returns a client with this configuration, or with that of the environment if it is nil.
+func (clients *httpsClients) get(config *tls.Config) (*http.Client, error) {
+	var versions []os.FileInfo
+	if config == nil {
+		versions = tlsFileVersions()
+	}
+	clients.lock.Lock()
+	defer clients.lock.Unlock()
+	if clients.last.isSet && slices.EqualFunc(versions, clients.versions, isSameVersion) {
+		return clients.last.value, nil
+	}
+	if config == nil {
+		var err error
+		if config, err = TLSConfigFromEnv(); err != nil {
+			return clients.last.update(nil, err)
 		}
-		transport := http.DefaultTransport.(*http.Transport).Clone()
-		transport.TLSClientConfig = config
-		client.tlsHTTP = &http.Client{Transport: transport}
-	})
-	return client.tlsHTTP, client.tlsErr
+	}
+	if clients.last.isSet {
+		clients.last.value.CloseIdleConnections()
+	}
+	clients.versions = versions
+	transport := http.DefaultTransport.(*http.Transport).Clone()
+	transport.TLSClientConfig = config
+	transport.HTTP2 = &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingTimeout}
+	return clients.last.update(&http.Client{Transport: transport}, nil)
+}
+
+// tlsFileVersions describes those files of TLSConfigFromEnv that exist.
+func tlsFileVersions() (versions []os.FileInfo) {
+	files, _ := authorityFiles()
+	for _, file := range append(files, os.Getenv("TIDINGS_CLIENT_CERT"), os.Getenv("TIDINGS_CLIENT_KEY")) {
+		if version, err := os.Stat(file); err == nil {
+			versions = append(versions, version)
+		}
+	}
+	return versions
+}
+
+func isSameVersion(a, b os.FileInfo) bool {
+	return os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime())
 }
 
 // explain adds to the error of a request what to do about it, if the reason is TLS.

@@ -18,8 +18,9 @@ use crate::workspace::Workspace;
 const CARGO_DENY: &str = "cargo-deny=0.19.0";
 const STATICCHECK: &str = "honnef.co/go/tools/cmd/staticcheck@v0.8.2";
 /// Folders with Go modules.
-const GO_MODULES: [&str; 3] = [
+const GO_MODULES: [&str; 4] = [
     "sdk/go",
+    "interop/client-drivers/go",
     "interop/go-nomad-client",
     "examples/node-failures",
 ];

@@ -16,7 +16,7 @@ use crate::workspace::Workspace;
 const NEWER_SERF: &str = "github.com/hashicorp/serf/cmd/serf@v0.10.2";
 
 /// Debian's packages that the tests need: path, argument that prints the version, package.
-const PACKAGED: [(&str, &str, &str); 10] = [
+const PACKAGED: [(&str, &str, &str); 11] = [
     ("/usr/sbin/ip", "-Version", "iproute2"),
     ("/usr/bin/openssl", "version", "openssl"),
     ("/usr/bin/serf", "version", "serf"),
@@ -25,6 +25,7 @@ const PACKAGED: [(&str, &str, &str); 10] = [
     ("/usr/bin/systemd-analyze", "--version", "systemd"),
     ("/usr/sbin/debootstrap", "--version", "debootstrap"),
     ("/usr/sbin/nginx", "-v", "nginx"),
+    ("/usr/bin/pkg-config", "--version", "pkg-config"),
     ("/usr/bin/rpm", "--version", "rpm"),
     ("/usr/bin/promtool", "--version", "prometheus"),
 ];

@@ -3,6 +3,11 @@ import { variable } from "./environment.js";
 import { AttemptFailed, Refused, TidingsError, Unavailable } from "./errors.js";
 import { Delays, sleep, TimeLimit } from "./retries.js";
 import { Subscription } from "./subscription.js";
+/**
+ * How long the client waits for the response to a request before it tries again. An agent responds within 7 s even
+ * without a leader. The time doubles after each round, so that a large request passes a slow network.
+ */
+const ATTEMPT_MS = 10_000;
 /** Entries of the state that a list requests at once. */
 const ENTRIES_PER_PAGE = 1_000;
 /**
@@ -120,12 +125,16 @@ export class Client {
         const startedMs = performance.now();
         const deadline = startedMs + this.#timeoutMs;
         const delays = new Delays(this.#agents.count);
+        // An agent that accepts a request and never responds must leave time to try again.
+        const firstLimitMs = call.isRepeatable ? Math.min(this.#timeoutMs / this.#agents.count, ATTEMPT_MS) : Infinity;
+        let timeouts = 0;
         let misconfigured = 0;
         let reason;
         for (;;) {
             const address = this.#agents.current;
+            const limitMs = firstLimitMs * 2 ** Math.floor(timeouts / this.#agents.count);
             try {
-                return await this.#attempt(address, method, path, call, deadline - performance.now());
+                return await this.#attempt(address, method, path, call, Math.min(limitMs, deadline - performance.now()));
             }
             catch (failure) {
                 if (!(failure instanceof AttemptFailed))
@@ -133,6 +142,7 @@ export class Client {
                 // The last attempt often has little time. Then the error before it is more useful.
                 reason = failure.isTimeout && reason ? reason : failure;
                 this.#agents.leave(address);
+                timeouts += Number(failure.isTimeout);
                 misconfigured += Number(failure.isMisconfigured);
                 const isFinal = misconfigured >= this.#agents.count || !(call.isRepeatable || failure.isUnexecuted);
                 const delayMs = delays.next(failure);
@@ -146,10 +156,8 @@ export class Client {
             }
         }
     }
-    async #attempt(address, method, path, call, remainingMs) {
-        // An agent that accepts a request and never responds must leave time to try the others.
-        const share = call.isRepeatable ? this.#timeoutMs / this.#agents.count : remainingMs;
-        const limit = new TimeLimit(Math.max(Math.min(share, remainingMs), 1), call.signal);
+    async #attempt(address, method, path, call, limitMs) {
+        const limit = new TimeLimit(Math.max(limitMs, 1), call.signal);
         try {
             const init = { method };
             if (call.body !== undefined) {

@@ -2,12 +2,16 @@
 interface Modules {
     "node:fs": {
         readFileSync(path: string, encoding: "utf8"): string;
-        readdirSync(path: string, options: {
-            withFileTypes: true;
-        }): {
-            name: string;
+        readdirSync(path: string): string[];
+        statSync(path: string): {
+            ino: number;
+            size: number;
+            ctimeMs: number;
             isDirectory(): boolean;
-        }[];
+        };
+    };
+    "node:tls": {
+        createSecureContext(options: object): unknown;
     };
     "node:https": {
         Agent: new (options: object) => unknown;
@@ -29,6 +33,4 @@ export declare function variable(name: string): string | undefined;
 export declare function builtin<Name extends keyof Modules>(name: Name): Modules[Name];
 /** The origin of the page, in a browser. */
 export declare function pageOrigin(): string | undefined;
-/** The token in `TIDINGS_TOKEN`, or in the file `TIDINGS_TOKEN_FILE`. */
-export declare function tokenFromEnvironment(): string | undefined;
 export {};

@@ -17,16 +17,3 @@ export function pageOrigin() {
     const { document, location } = globalThis;
     return document && location?.protocol.startsWith("http") ? location.origin : undefined;
 }
-/** The token in `TIDINGS_TOKEN`, or in the file `TIDINGS_TOKEN_FILE`. */
-export function tokenFromEnvironment() {
-    const token = variable("TIDINGS_TOKEN");
-    const path = variable("TIDINGS_TOKEN_FILE");
-    if (token || !path)
-        return token;
-    try {
-        return builtin("node:fs").readFileSync(path, "utf8").trim();
-    }
-    catch (error) {
-        throw new TidingsError(`cannot read the token in TIDINGS_TOKEN_FILE: ${error.message}`);
-    }
-}

@@ -1,4 +1,7 @@
-/** Files with certificates, in PEM. Only Node.js can use them; browsers have settings of their own. */
+/**
+ * Files with certificates, in PEM, which are read again when they change. Only Node.js can use them; browsers have
+ * settings of their own.
+ */
 export interface TlsOptions {
     /**
      * File with the CA certificates to trust. Default: the environment variables `TIDINGS_CACERT` and `TIDINGS_CAPATH` (a

@@ -1,5 +1,6 @@
-import { pageOrigin, tokenFromEnvironment, variable } from "./environment.js";
+import { pageOrigin, variable } from "./environment.js";
 import { AttemptFailed, Refused, TidingsError } from "./errors.js";
+import { checkedToken, tokenFromEnvironment } from "./files.js";
 import { retryAfterMs, type TimeLimit } from "./retries.js";
 import { fetchWithCertificates, type TlsOptions } from "./tls.js";
 
@@ -12,16 +13,11 @@ const WARNING_DELAY_MS = 500;
 /** Besides the server errors, the statuses after which the same request may succeed later. */
 const TRANSIENT_STATUSES = [408, 425, 429];
 
-/** Codes of server errors by which an agent says that it did not execute the request, and may do so later. */
-const UNEXECUTED_CODES = [
-  "disk_full",
-  "no_leader",
-  "no_server",
-  "overloaded",
-  "spool_failed",
-  "spool_full",
-  "stopping",
-];
+/** Codes of 503 after which a request may have been executed. With any other code, an agent says that it was not. */
+const UNKNOWN_OUTCOME_CODES = ["change_unfinished", "outcome_unknown"];
+
+/** Codes of other server errors by which an agent says that it did not execute the request, and may do so later. */
+const UNEXECUTED_CODES = ["disk_full", "spool_full"];
 
 /** Codes of Node.js for connections that were never established. */
 const UNCONNECTED_CODES = [
@@ -51,7 +47,7 @@ export interface ConnectionOptions extends TlsOptions {
 /** The agents of one cluster. The client uses the same one until a request fails. */
 export class Agents {
   readonly #addresses: string[];
-  readonly #token: NonNullable<ConnectionOptions["token"]> | undefined;
+  readonly #token: string | (() => string | undefined | Promise<string>);
   readonly #fetch: typeof fetch | undefined;
   #current = 0;
   #isAgentKnown = false;
@@ -61,7 +57,7 @@ export class Agents {
     const given = typeof addresses === "string" ? addresses.split(",") : addresses;
     const found = given.length > 0 ? given : (variable("TIDINGS_ADDR")?.split(",") ?? [pageOrigin() ?? ADDRESS]);
     this.#addresses = found.map(parseAddress);
-    this.#token = token;
+    this.#token = token ?? tokenFromEnvironment();
     const isTls = this.#addresses.some((address) => address.startsWith("https:"));
     this.#fetch = fetch ?? (isTls ? fetchWithCertificates(tls) : undefined);
   }
@@ -93,8 +89,9 @@ export class Agents {
    */
   async send(address: string, path: string, limit: TimeLimit, init: RequestInit = {}): Promise<Response> {
     const headers = new Headers(init.headers);
-    const token = await (typeof this.#token === "function" ? this.#token() : (this.#token ?? tokenFromEnvironment()));
-    if (token) headers.set("Authorization", `Bearer ${token}`);
+    const token = await (typeof this.#token === "function" ? this.#token() : this.#token);
+    const secret = checkedToken(token?.trim() ?? "", "the option token or TIDINGS_TOKEN");
+    if (secret) headers.set("Authorization", `Bearer ${secret}`);
     // Browsers reject a call of `fetch` as a method of another object.
     const fetch = this.#fetch ?? globalThis.fetch;
     const response = await received(address, limit, fetch(address + path, { ...init, headers, signal: limit.signal }));
@@ -161,7 +158,9 @@ function errorOf(response: Response, text: string): AttemptFailed | Refused {
     // The text is the message.
   }
   if (status < 500 && !TRANSIENT_STATUSES.includes(status)) return new Refused(code, message, details);
-  const isUnexecuted = status < 500 || UNEXECUTED_CODES.includes(code);
+  // The 503 of a proxy has no code, and says nothing about the agent.
+  const isDeclined = status === 503 && code !== "503" && !UNKNOWN_OUTCOME_CODES.includes(code);
+  const isUnexecuted = status < 500 || isDeclined || UNEXECUTED_CODES.includes(code);
   return new AttemptFailed(`${message} (${code})`, { isUnexecuted, retryAfterMs: retryAfterMs(headers) });
 }
 

@@ -5,7 +5,11 @@ import { TidingsError } from "./errors.js";
 interface Modules {
   "node:fs": {
     readFileSync(path: string, encoding: "utf8"): string;
-    readdirSync(path: string, options: { withFileTypes: true }): { name: string; isDirectory(): boolean }[];
+    readdirSync(path: string): string[];
+    statSync(path: string): { ino: number; size: number; ctimeMs: number; isDirectory(): boolean };
+  };
+  "node:tls": {
+    createSecureContext(options: object): unknown;
   };
   "node:https": {
     Agent: new (options: object) => unknown;
@@ -47,16 +51,4 @@ export function builtin<Name extends keyof Modules>(name: Name): Modules[Name] {
 export function pageOrigin(): string | undefined {
   const { document, location } = globalThis as Partial<typeof globalThis>;
   return document && location?.protocol.startsWith("http") ? location.origin : undefined;
-}
-
-/** The token in `TIDINGS_TOKEN`, or in the file `TIDINGS_TOKEN_FILE`. */
-export function tokenFromEnvironment(): string | undefined {
-  const token = variable("TIDINGS_TOKEN");
-  const path = variable("TIDINGS_TOKEN_FILE");
-  if (token || !path) return token;
-  try {
-    return builtin("node:fs").readFileSync(path, "utf8").trim();
-  } catch (error) {
-    throw new TidingsError(`cannot read the token in TIDINGS_TOKEN_FILE: ${(error as Error).message}`);
-  }
 }

@@ -255,7 +255,7 @@ test("variables set the agents, the token and the namespace", async (t) => {
   assert.equal(frame.Events[0].Namespace, "ops");
   await assert.rejects(new Client({ token: () => "wrong" }).publish("Test", "T"), /Permission denied/);
   process.env.TIDINGS_TOKEN_FILE = join(folder, "missing");
-  await assert.rejects(client.publish("Test", "T"), /TIDINGS_TOKEN_FILE.*missing/);
+  await assert.rejects(new Client().publish("Test", "T"), /TIDINGS_TOKEN_FILE.*missing/);
 });
 
 test("agents with TLS need trusted certificates and certificates of clients", async (t) => {

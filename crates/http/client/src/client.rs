@@ -30,6 +30,9 @@ const ERROR_BYTES_MAX: usize = 64 * 1024;
 /// Longest `Retry-After` that the client respects.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 
+/// How long a request other than publishing is repeated after 503. It is short because a person often waits for it.
+const UNAVAILABLE_RETRY_TIME: Duration = Duration::from_secs(5);
+
 /// Escapes all but the unreserved characters of RFC 3986 in a path segment.
 const PATH_SEGMENT: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
@@ -178,9 +181,32 @@ impl Client {
         }
     }
 
+    /// As [`try_each_server`](Self::try_each_server), and again if the last one asks for a retry soon.
+    pub(crate) async fn try_servers<T, A>(
+        &self,
+        ask: impl Fn(ServerClient) -> A,
+    ) -> Result<T, ClientError>
+    where
+        A: Future<Output = Result<T, ClientError>>,
+    {
+        let config = self.config();
+        let deadline = Instant::now() + config.retry_time.min(UNAVAILABLE_RETRY_TIME);
+        loop {
+            let error = match self.try_each_server(&ask).await {
+                Ok(answer) => return Ok(answer),
+                Err(error) => error,
+            };
+            let delay = error.unavailable_for();
+            match delay.map(|delay| Instant::now() + delay.max(config.retry_delay)) {
+                Some(retry) if retry < deadline => tokio::time::sleep_until(retry).await,
+                _ => return Err(error),
+            }
+        }
+    }
+
     /// Sends a request to one server after the other until one responds, at most once to each. The request must be safe
     /// to repeat.
-    pub(crate) async fn try_servers<T, A>(
+    pub(crate) async fn try_each_server<T, A>(
         &self,
         ask: impl Fn(ServerClient) -> A,
     ) -> Result<T, ClientError>

@@ -135,8 +135,8 @@ impl Default for ClientConfig {
             retry_time: Duration::from_secs(30),
             retry_delay: Duration::from_millis(100),
             retry_delay_max: Duration::from_secs(10),
-            // Nomad's interval, and the agent's default.
-            heartbeat: Duration::from_secs(30),
+            // As in the libraries for other languages.
+            heartbeat: Duration::from_secs(10),
             line_bytes_max: LINE_BYTES_MAX,
         }
     }

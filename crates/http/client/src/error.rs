@@ -82,6 +82,9 @@ const TRANSIENT_CODES: [&str; 11] = [
     HTTPS_REQUIRED,
 ];
 
+/// Codes of 503 after which a request may have been executed. With any other code, an agent says that it was not.
+const UNKNOWN_OUTCOME_CODES: [&str; 2] = ["outcome_unknown", "change_unfinished"];
+
 /// Whether a request that failed with this code may succeed a little later.
 pub(crate) fn is_transient_code(code: &str) -> bool {
     TRANSIENT_CODES.contains(&code)
@@ -349,8 +352,25 @@ impl ClientError {
             Self::Broken { source, .. } => {
                 source.tls_failure() == Some(TlsFailure::ClientCertificate)
             }
-            Self::Refused { code, .. } => is_transient_code(code) && code != "outcome_unknown",
+            Self::Refused { status, code, .. } => {
+                // The 503 of a proxy says nothing about the agent.
+                let is_declined = is_transient_code(code) || (*status == 503 && code != "http_503");
+                is_declined && !UNKNOWN_OUTCOME_CODES.contains(&code.as_str())
+            }
             _ => false,
+        }
+    }
+
+    /// The delay that the last 503 asked for, unless the agent may have executed that request.
+    pub(crate) fn unavailable_for(&self) -> Option<Duration> {
+        match self.last_try() {
+            Self::Refused {
+                status: 503,
+                code,
+                retry_after,
+                ..
+            } if !UNKNOWN_OUTCOME_CODES.contains(&code.as_str()) => *retry_after,
+            _ => None,
         }
     }
 
@@ -432,6 +452,9 @@ mod tests {
         assert!(rejected(503, "no_leader").is_not_executed());
         assert!(!rejected(503, "outcome_unknown").is_not_executed());
         assert!(!rejected(502, "http_502").is_not_executed());
+        assert!(rejected(503, "too_many_connections").is_not_executed());
+        assert!(!rejected(503, "http_503").is_not_executed());
+        assert!(!rejected(503, "change_unfinished").is_not_executed());
     }
 
     #[test]

@@ -27,6 +27,7 @@
 mod access;
 mod addresses;
 mod applications;
+mod attempt_time;
 mod backoff;
 mod catalog;
 mod client;

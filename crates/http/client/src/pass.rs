@@ -61,7 +61,7 @@ impl Client {
     /// No server responds, or it is unknown whether a server has executed the request.
     pub async fn pass(&self, request: &PassedRequest) -> Result<PassedAnswer, ClientError> {
         let is_read = request.method == Method::GET || request.method == Method::HEAD;
-        let answer = self.try_servers(|server| async move {
+        let answer = self.try_each_server(|server| async move {
             match forward_to(&server, request).await {
                 Err(error) if !is_read && error.is_transient() && !error.is_not_executed() => {
                     Ok(Err(error))

@@ -9,6 +9,7 @@ use serde::Deserialize;
 use tidings_event::Index;
 use tokio::time::Instant;
 
+use crate::attempt_time::AttemptTime;
 use crate::backoff::{self, Backoff};
 use crate::client::{Client, ServerClient};
 use crate::error::{ClientError, Tried};
@@ -59,7 +60,8 @@ impl Client {
     ///
     /// Retries after broken connections, timeouts and temporary failures (429, 502 to 504), with growing delays and for
     /// at most `retry_time` of the configuration. Respects `Retry-After`. Switches to another server at once if the
-    /// current one fails. The ids in the transaction make retries safe, also by the caller after an error.
+    /// current one fails, or is silent for 10 s or its share of `retry_time`. The ids in the transaction make retries
+    /// safe, also by the caller after an error.
     ///
     /// # Errors
     /// [`ClientError::GaveUp`]: all retries failed. Any other error: the agent rejected the transaction.
@@ -70,9 +72,11 @@ impl Client {
         let mut backoff = Backoff::new(config.retry_delay, config.retry_delay_max);
         let mut tries = 0;
         let mut tried = Tried::default();
+        let mut attempt_time = AttemptTime::new(config.retry_time, config.request_timeout);
         loop {
             let server = self.current_server();
-            let error = match publish_at(&server, &line).await {
+            let limit = attempt_time.limit(started.elapsed(), self.addresses().len());
+            let error = match publish_at(&server, &line, limit).await {
                 Ok(published) => {
                     server.mark_working(false);
                     return Ok(published);
@@ -82,6 +86,9 @@ impl Client {
             tries += 1;
             if !error.is_transient() {
                 return Err(error);
+            }
+            if matches!(error, ClientError::TimedOut { .. }) {
+                attempt_time.record_timeout();
             }
             tried.record(server.address(), &error);
             let delay = if server.mark_failed(&error) {
@@ -103,7 +110,11 @@ impl Client {
     }
 }
 
-async fn publish_at(server: &ServerClient, line: &Bytes) -> Result<Published, ClientError> {
+async fn publish_at(
+    server: &ServerClient,
+    line: &Bytes,
+    limit: Duration,
+) -> Result<Published, ClientError> {
     // For application/json the agent expects a list of events.
     let has_list = line.starts_with(br#"{"Events":"#);
     let body = if has_list {
@@ -115,7 +126,11 @@ async fn publish_at(server: &ServerClient, line: &Bytes) -> Result<Published, Cl
         .request(Method::POST, server.url(&["v1", "events"], &[]))
         .header(CONTENT_TYPE, "application/json")
         .body(body);
-    server.exchange_json(request).await
+    let answer = tokio::time::timeout(limit, server.exchange_json(request)).await;
+    answer.unwrap_or_else(|_| {
+        let address = server.address().to_owned();
+        Err(ClientError::TimedOut { address, limit })
+    })
 }
 
 /// The next delay of the backoff, or the agent's `Retry-After` if that is longer.

@@ -28,6 +28,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use crate::attempt_time::AttemptTime;
 use crate::backoff::{self, Backoff};
 use crate::client::{Client, ErrorFacts, ServerClient};
 use crate::error::{ClientError, Tried, is_transient_code};
@@ -241,11 +242,13 @@ enum AnswerLine {
 
 impl Pipeline {
     async fn run(mut self) {
-        let config = self.client.config().clone();
+        let (config, retry_time) = (self.client.config().clone(), self.retry_time);
         let mut backoff = Backoff::new(config.retry_delay, config.retry_delay_max);
         let mut tries = 0;
         let mut tried = Tried::default();
         let mut last_progress = Instant::now();
+        let new_attempt_time = || AttemptTime::new(retry_time, config.request_timeout);
+        let mut attempt_time = new_attempt_time();
         loop {
             if self.unacknowledged.is_empty() {
                 match self.queue.recv().await {
@@ -256,7 +259,9 @@ impl Pipeline {
             }
             let acknowledged = self.sequence;
             let server = self.client.current_server();
-            let Err(error) = self.connection(&server).await else {
+            // The servers do not share the time: a new connection repeats all transactions in flight, which is costly.
+            let patience = attempt_time.limit(last_progress.elapsed(), 1);
+            let Err(error) = self.connection(&server, patience).await else {
                 // The connection ended without an error. Continue with the next one.
                 continue;
             };
@@ -269,6 +274,10 @@ impl Pipeline {
                 tries = 0;
                 tried = Tried::default();
                 last_progress = Instant::now();
+                attempt_time = new_attempt_time();
+            }
+            if matches!(error, ClientError::TimedOut { .. }) {
+                attempt_time.record_timeout();
             }
             tries += 1;
             tried.record(server.address(), &error);
@@ -297,8 +306,13 @@ impl Pipeline {
         }
     }
 
-    /// Sends unacknowledged and new transactions on one connection until it ends.
-    async fn connection(&mut self, server: &ServerClient) -> Result<(), ClientError> {
+    /// Sends unacknowledged and new transactions on one connection until it ends, or an answer takes longer than
+    /// `patience`.
+    async fn connection(
+        &mut self,
+        server: &ServerClient,
+        patience: Duration,
+    ) -> Result<(), ClientError> {
         let (chunks, body) = mpsc::channel::<Bytes>(CHUNKS_MAX);
         let body = futures_util::stream::unfold(body, |mut body| async move {
             let chunk = body.recv().await?;
@@ -321,7 +335,6 @@ impl Pipeline {
         // How many of the unacknowledged transactions are in `outgoing` or already sent.
         let mut written = 0;
         let mut answers: Option<Answers> = None;
-        let patience = server.config().request_timeout;
         let mut answer_due = Instant::now() + patience;
         loop {
             while outgoing.len() < CHUNK_BYTES && written < self.unacknowledged.len() {

@@ -88,7 +88,7 @@ async fn stream_resumes_after_disconnect_within_a_line() {
         From::Backlog,
         vec![stream_chunks(broken), stream_chunks(resumed)],
         "progress 5, frame 6, frame 7, reconnecting, connected, frame 8, frame 9",
-        &["?progress=true&strict=true&heartbeat=30000ms", "&index=8"],
+        &["?progress=true&strict=true&heartbeat=10000ms", "&index=8"],
     )
     .await;
 }
@@ -131,7 +131,7 @@ async fn progress_heartbeats_advance_the_cursor() {
         "progress 41, reconnecting, connected, progress 60, reconnecting, connected, frame 61"
     );
     assert_eq!(stream.cursor(), Some(Index(61)));
-    let common = "GET /v1/event/stream?progress=true&strict=true&heartbeat=30000ms&topic=Job%3Aweb&namespace=*&filter=Payload.n+%3E+1";
+    let common = "GET /v1/event/stream?progress=true&strict=true&heartbeat=10000ms&topic=Job%3Aweb&namespace=*&filter=Payload.n+%3E+1";
     let starts = ["from=now", "index=42", "index=61"];
     assert_eq!(
         agent.requests(),

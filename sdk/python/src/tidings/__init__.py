@@ -14,6 +14,8 @@ the agents in the environment variable ``TIDINGS_ADDR``. To set addresses and ti
 
 from __future__ import annotations
 
+import functools
+import os
 from collections.abc import Iterable, Iterator
 from typing import Any
 
@@ -37,6 +39,16 @@ __all__ = [
 _emitter = Emitter()
 
 
+def _client() -> Client:
+    """The client for the current environment. Calls share it, so that each does not wait for the same silent agent."""
+    return _client_for(frozenset(item for item in os.environ.items() if item[0].startswith("TIDINGS_")))
+
+
+@functools.lru_cache(maxsize=1)
+def _client_for(_variables: frozenset[tuple[str, str]]) -> Client:
+    return Client()
+
+
 def emit(topic: str, type: str, key: str = "", payload: dict[str, Any] | None = None) -> int | None:
     """Publish an event through the agent on this machine; see :meth:`Emitter.emit`."""
     return _emitter.emit(topic, type, key, payload)
@@ -49,9 +61,9 @@ def gf_event(event: int, **attributes: Any) -> int | None:
 
 def publish(topic: str, type: str, key: str = "", payload: dict[str, Any] | None = None) -> int | None:
     """Publish an event through the HTTP API; see :meth:`Client.publish`."""
-    return Client().publish(topic, type, key, payload)
+    return _client().publish(topic, type, key, payload)
 
 
 def subscribe(topics: str | Iterable[str] = (), **options: Any) -> Iterator[tuple[int, list[dict[str, Any]]]]:
     """Follow the timeline; see :meth:`Client.subscribe`."""
-    return Client().subscribe(topics, **options)
+    return _client().subscribe(topics, **options)

@@ -6,6 +6,7 @@ import http.client
 import json
 import logging
 import os
+import socket
 import ssl
 import time
 import uuid
@@ -15,7 +16,7 @@ from email.utils import parsedate_to_datetime
 from typing import Any
 from urllib.parse import urlencode, urlsplit
 
-from . import _tls
+from . import _files, _tls
 from ._errors import Error, Gone, Refused, Unavailable
 
 ADDRESS = "http://127.0.0.1:7480"
@@ -23,6 +24,13 @@ ADDRESS = "http://127.0.0.1:7480"
 #: Interval in seconds at which the agent writes to a stream without events. After two and a half intervals of silence,
 #: the client connects to another agent.
 _HEARTBEAT = 10
+
+#: How long the client waits for the response to a request before it tries again, in seconds. An agent responds within
+#: 7 s even without a leader. The time doubles after each round, so that a large request passes a slow network.
+_ATTEMPT_TIME = 10.0
+
+#: The same, at least, if the timeout of a call does not leave that time for each agent.
+_ATTEMPT_TIME_MIN = 1.0
 
 #: First and longest delay before a retry, in seconds.
 _RETRY_DELAY = 0.05
@@ -43,7 +51,8 @@ _TRANSIENT = (408, 425, 429)
 class Client:
     """Client for the HTTP API of the agents of one cluster.
 
-    If an agent does not respond, the client tries the next. A client is thread-safe.
+    The client uses the same agent until a request fails, and then tries the next. It reads the files with the token and
+    the certificates again when they change. A client is thread-safe.
 
     :param addresses: one or several addresses such as ``http://host:port``; default: the environment variable
         ``TIDINGS_ADDR``, separated by commas, or the agent on this machine
@@ -78,13 +87,17 @@ class Client:
     ) -> None:
         given = addresses or os.environ.get("TIDINGS_ADDR") or ADDRESS
         self._addresses = [_host(text) for text in (given.split(",") if isinstance(given, str) else given)]
-        self._token = token or os.environ.get("TIDINGS_TOKEN")
+        token = token or os.environ.get("TIDINGS_TOKEN", "")
+        self._token = _files.checked_token(token.strip(), "the parameter token or TIDINGS_TOKEN")
+        self._token_file = _files.TokenFile()
         self._timeout = timeout
         self._namespace = namespace or os.environ.get("TIDINGS_NAMESPACE")
         self._server_name = server_name or os.environ.get("TIDINGS_TLS_SERVER_NAME")
         self._ssl_context = ssl_context
+        self._certificates = _tls.Certificates(ca_cert, client_cert, client_key)
         if ssl_context is None and any(is_tls for is_tls, _ in self._addresses):
-            self._ssl_context = _tls.context_of(ca_cert, client_cert, client_key)
+            # Report unusable files now.
+            self._certificates.context()
         self._turn = 0
         self._is_agent_known = False
         self._has_warned = False
@@ -104,10 +117,15 @@ class Client:
         body = json.dumps({"Events": complete}).encode()
         started = time.monotonic()
         deadline = started + self._timeout
-        delays = _Delays(len(self._addresses))
+        agents = len(self._addresses)
+        delays = _Delays(agents)
+        first_limit = max(min(self._timeout / agents, _ATTEMPT_TIME), _ATTEMPT_TIME_MIN)
+        timeouts = 0
         while True:
+            turn = self._turn
+            limit = max(min(first_limit * 2 ** (timeouts // agents), deadline - time.monotonic()), 0.001)
             try:
-                with self._send("POST", "/v1/events", max(deadline - time.monotonic(), 0.001), body) as response:
+                with self._send(turn, "POST", "/v1/events", limit, body) as response:
                     text = response.read()
                     if response.status in (200, 202):
                         index: int | None = json.loads(text).get("Index")
@@ -117,12 +135,13 @@ class Client:
                         raise Refused(code, problem)
                     delays.note(response)
             except (OSError, http.client.HTTPException, ValueError) as error:
+                timeouts += isinstance(error, socket.timeout)
                 problem = _tls.explain(error)
             self._report(started, problem)
+            self._leave(turn)
             delay = delays.next()
             if time.monotonic() + delay > deadline:
                 raise Unavailable(f"no agent accepted the event within {self._timeout:g} s: {problem}")
-            self._turn += 1
             time.sleep(delay)
 
     def subscribe(
@@ -165,8 +184,9 @@ class Client:
             else:
                 position = [("index", str(after + 1)), ("strict", "true")]
             path = "/v1/event/stream?" + urlencode(query + position)
+            turn = self._turn
             try:
-                with self._send("GET", path, 2.5 * _HEARTBEAT) as response:
+                with self._send(turn, "GET", path, 2.5 * _HEARTBEAT) as response:
                     if response.status in (409, 410):
                         raise Gone(_error(response.status, response.read())[1])
                     if 400 <= response.status < 500 and response.status not in _TRANSIENT:
@@ -190,8 +210,13 @@ class Client:
                 self._report(started, _tls.explain(error))
             except (OSError, http.client.HTTPException, ValueError) as error:
                 self._report(started, _tls.explain(error))
-            self._turn += 1
+            self._leave(turn)
             time.sleep(delays.next())
+
+    def _leave(self, turn: int) -> None:
+        """Select the next agent after a failed attempt, unless another thread has done so already."""
+        if self._turn == turn:
+            self._turn = turn + 1
 
     def _report(self, started: float, problem: str) -> None:
         """Warn once if no agent has responded for a moment, because a call can retry for very long."""
@@ -201,15 +226,16 @@ class Client:
         address = self._addresses[self._turn % len(self._addresses)][1]
         _log.warning("no agent responds at %s: %s; still trying. TIDINGS_ADDR selects another one", address, problem)
 
-    def _send(self, method: str, path: str, timeout: float, body: bytes | None = None) -> _Response:
-        is_tls, address = self._addresses[self._turn % len(self._addresses)]
+    def _send(self, turn: int, method: str, path: str, timeout: float, body: bytes | None = None) -> _Response:
+        is_tls, address = self._addresses[turn % len(self._addresses)]
         connection: http.client.HTTPConnection
-        if is_tls and self._ssl_context:
-            connection = _tls.TlsConnection(address, timeout, self._ssl_context, self._server_name)
+        if is_tls:
+            context = self._ssl_context or self._certificates.context()
+            connection = _tls.TlsConnection(address, timeout, context, self._server_name)
         else:
             connection = http.client.HTTPConnection(address, timeout=timeout)
         headers = {"Content-Type": "application/json"} if body else {}
-        token = self._token or _token_from_file()
+        token = self._token or self._token_file.token()
         if token:
             headers["Authorization"] = f"Bearer {token}"
         try:
@@ -274,17 +300,6 @@ def _retry_after(response: http.client.HTTPResponse) -> float:
         return min(max((until - now).total_seconds(), 0.0), _RETRY_AFTER_MAX)
     except (TypeError, ValueError):
         return 0.0
-
-
-def _token_from_file() -> str | None:
-    path = os.environ.get("TIDINGS_TOKEN_FILE")
-    if not path:
-        return None
-    try:
-        with open(path, encoding="ascii") as file:
-            return file.read().strip()
-    except (OSError, ValueError) as error:
-        raise Error(f"cannot read the token in TIDINGS_TOKEN_FILE: {error}") from error
 
 
 def _host(address: str) -> tuple[bool, str]:

@@ -10,32 +10,63 @@ import ssl
 from collections.abc import Iterator
 
 from ._errors import Error
+from ._files import LastGood, read_text
 
 
-def context_of(ca_cert: str | None, client_cert: str | None, client_key: str | None) -> ssl.SSLContext:
-    """Create a context from files in PEM. The default of each is an environment variable."""
-    ca_cert = ca_cert or os.environ.get("TIDINGS_CACERT") or None
-    ca_path = os.environ.get("TIDINGS_CAPATH")
-    if ca_cert or ca_path:
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        if ca_cert:
-            with _naming(ca_cert):
-                context.load_verify_locations(ca_cert)
-        # OpenSSL itself would ignore files whose names are not hashes.
-        for file in pathlib.Path(ca_path).iterdir() if ca_path else ():
-            if file.is_file() and b"-----BEGIN CERTIFICATE-----" in file.read_bytes():
+class Certificates:
+    """Files in PEM. The default of each is an environment variable."""
+
+    def __init__(self, ca_cert: str | None, client_cert: str | None, client_key: str | None) -> None:
+        self._ca_cert = ca_cert or os.environ.get("TIDINGS_CACERT")
+        self._ca_path = os.environ.get("TIDINGS_CAPATH")
+        # A certificate and its key belong together, so a parameter replaces both variables.
+        if not client_cert:
+            client_cert = os.environ.get("TIDINGS_CLIENT_CERT")
+            client_key = client_key or os.environ.get("TIDINGS_CLIENT_KEY")
+        self._client_cert = client_cert
+        self._client_key = client_key or None
+        self._last: LastGood[tuple[object, ssl.SSLContext]] = LastGood()
+
+    def context(self) -> ssl.SSLContext:
+        """A context with the current content of the files."""
+        return self._last.update(self._load_if_changed)[1]
+
+    def _load_if_changed(self) -> tuple[object, ssl.SSLContext]:
+        listed = []
+        if self._ca_path:
+            with _naming(self._ca_path):
+                listed = sorted(str(file) for file in pathlib.Path(self._ca_path).iterdir() if file.is_file())
+        versions = [_version(file) for file in (self._ca_cert, self._client_cert, self._client_key, *listed) if file]
+        last = self._last.value
+        return last if last and last[0] == versions else (versions, self._load(listed))
+
+    def _load(self, listed: list[str]) -> ssl.SSLContext:
+        if self._ca_cert or self._ca_path:
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            if self._ca_cert:
+                with _naming(self._ca_cert):
+                    read_text(self._ca_cert)  # names UTF-16, unlike OpenSSL
+                    context.load_verify_locations(self._ca_cert)
+            # OpenSSL itself would ignore files whose names are not hashes.
+            for file in listed:
                 with _naming(file):
-                    context.load_verify_locations(file)
-    else:
-        context = ssl.create_default_context()
-    # A certificate and its key belong together, so a parameter replaces both variables.
-    if not client_cert:
-        client_cert = os.environ.get("TIDINGS_CLIENT_CERT")
-        client_key = client_key or os.environ.get("TIDINGS_CLIENT_KEY")
-    if client_cert:
-        with _naming(client_cert):
-            context.load_cert_chain(client_cert, client_key or None)
-    return context
+                    if b"-----BEGIN CERTIFICATE-----" in pathlib.Path(file).read_bytes():
+                        context.load_verify_locations(file)
+        else:
+            context = ssl.create_default_context()
+        if self._client_cert:
+            with _naming(self._client_cert):
+                read_text(self._client_cert)
+                read_text(self._client_key or self._client_cert)
+                context.load_cert_chain(self._client_cert, self._client_key)
+        return context
+
+
+def _version(file: str) -> tuple[int, int, int]:
+    """Changes when the file is written or replaced."""
+    with _naming(file):
+        status = os.stat(file)
+    return status.st_ino, status.st_size, status.st_ctime_ns
 
 
 @contextlib.contextmanager

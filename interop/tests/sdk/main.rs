@@ -1,4 +1,10 @@
-//! The client libraries in `sdk/`: their own tests, with the real agent.
+//! The client libraries in `sdk/`: their own tests, those that they share, and their READMEs, with the real agent.
+
+mod drivers;
+mod failover;
+mod proxy;
+mod readmes;
+mod script;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -89,61 +95,6 @@ fn create_repository(folder: &Path, language: &str) -> Result<()> {
             .args(["-c", "user.name=test", "-c", "user.email=test@example.com"])
             .args(arguments)
             .current_dir(folder))?;
-    }
-    Ok(())
-}
-
-/// With the command of the README, which needs no checkout.
-#[test]
-fn python_package_installs_from_the_repository() -> Result<()> {
-    let folder = tempfile::tempdir()?;
-    create_repository(folder.path(), "python")?;
-    let python = path_from_env("TIDINGS_PYTHON")?;
-    let installed = folder.path().join("installed");
-    let url = format!(
-        "git+file://{}#subdirectory=sdk/python",
-        folder.path().display()
-    );
-    run(Command::new(&python)
-        .args(["-m", "pip", "install", "--quiet", "--target"])
-        .args([&installed.display().to_string(), &url]))?;
-    run(Command::new(&python)
-        .args(["-B", "-c", "import tidings; tidings.Client()"])
-        .env("PYTHONPATH", &installed))?;
-    Ok(())
-}
-
-/// With the commands of the README, which need no checkout.
-#[test]
-fn go_module_installs_from_the_repository() -> Result<()> {
-    let folder = tempfile::tempdir()?;
-    let source = folder.path().join("source");
-    let program = folder.path().join("program");
-    create_repository(&source, "go")?;
-    std::fs::create_dir(&program)?;
-    // Git reads this repository instead of the address.
-    let replaced = format!("url.file://{}.insteadOf", source.display());
-    std::fs::write(
-        program.join("main.go"),
-        "package main\n\nimport \"tidings\"\n\nfunc main() { println(tidings.AddressDefault) }\n",
-    )?;
-    let go = path_from_env("TIDINGS_GO")?;
-    let replacement = "-replace=tidings=git.example/team/tidings.git/sdk/go@main";
-    for arguments in [
-        &["mod", "init", "program"][..],
-        &["mod", "edit", "-require=tidings@v0.1.0", replacement],
-        &["mod", "tidy"],
-        &["vet", "."],
-    ] {
-        run(Command::new(&go)
-            .args(arguments)
-            .env("GIT_CONFIG_COUNT", "1")
-            .env("GIT_CONFIG_KEY_0", &replaced)
-            .env("GIT_CONFIG_VALUE_0", "https://git.example/team/tidings")
-            .env("GOPRIVATE", "git.example")
-            .env("GOFLAGS", "-mod=mod -modcacherw")
-            .env("GOMODCACHE", folder.path().join("modules"))
-            .current_dir(&program))?;
     }
     Ok(())
 }
