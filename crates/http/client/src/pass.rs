@@ -6,9 +6,14 @@ use bytes::Bytes;
 use futures_util::{Stream, TryStreamExt};
 use reqwest::header::HeaderMap;
 use reqwest::{Body, Method, Response, StatusCode};
+use tokio::time::{sleep, timeout};
 
 use crate::client::{Client, RESPONSE_BYTES_MAX, ServerClient};
 use crate::error::{ClientError, TransportCause};
+
+/// How long a server that answers health checks may take for a request about the history. Such a request can read
+/// hundreds of megabytes, or wait for others that do. Another server would have to do the same work again.
+const HISTORY_WAIT_MAX: Duration = Duration::from_secs(120);
 
 /// A request of another client, to forward.
 #[derive(Clone, Debug)]
@@ -119,13 +124,21 @@ async fn forward_to(
         .headers(request.headers.clone())
         .body(request.body.clone())
         .send();
-    let response = tokio::time::timeout(limit, sent)
-        .await
-        .map_err(|_| ClientError::TimedOut {
-            address: server.address().to_owned(),
-            limit,
-        })?
-        .map_err(|error| server.transport_error(limit, error))?;
+    let give_up = async {
+        if !request.target.starts_with("/v1/history") {
+            sleep(limit).await;
+            return limit;
+        }
+        let silent = timeout(HISTORY_WAIT_MAX, until_silent(server, limit)).await;
+        silent.map_or(HISTORY_WAIT_MAX, |()| limit)
+    };
+    let response = tokio::select! {
+        response = sent => response.map_err(|error| server.transport_error(limit, error))?,
+        limit = give_up => {
+            let address = server.address().to_owned();
+            return Err(ClientError::TimedOut { address, limit });
+        }
+    };
     let address = server.address().to_owned();
     if matches!(response.status().as_u16(), 502..=504) {
         // The error code determines whether to try another server.
@@ -137,6 +150,17 @@ async fn forward_to(
         _ => response,
     };
     Ok(PassedAnswer { response, address })
+}
+
+/// Returns when the server has not answered a health check for `limit`.
+async fn until_silent(server: &ServerClient, limit: Duration) {
+    loop {
+        sleep(limit / 2).await;
+        let check = server.request(Method::GET, server.url(&["v1", "health", "live"], &[]));
+        if check.timeout(limit / 2).send().await.is_err() {
+            return;
+        }
+    }
 }
 
 /// Returns the response unchanged, unless it is that of a server which uses TLS to a request without it. The other

@@ -367,3 +367,34 @@ async fn servers_of_earlier_versions_are_discovered_too() {
     assert_eq!(frames(&mut stream, 2).await.0, [5, 6]);
     assert_eq!(one.requests()[2], "GET /v1/servers");
 }
+
+#[tokio::test]
+async fn forwarded_history_request_waits_for_a_busy_server_but_not_for_a_silent_one() {
+    let config = || ClientConfig {
+        request_timeout: Duration::from_secs(2),
+        ..ClientConfig::default()
+    };
+    let request = tidings_client::PassedRequest {
+        method: Method::GET,
+        target: "/v1/history/rates".to_owned(),
+        headers: HeaderMap::new(),
+        body: Bytes::new(),
+        extra: Duration::ZERO,
+    };
+    let ok = || json("200 OK", "", "{}");
+    let late = || {
+        scene(move |mut exchange| async move {
+            tokio::time::sleep(Duration::from_secs(3)).await;
+            exchange.write(ok().as_bytes()).await;
+        })
+    };
+    let health_checks = (0..30).map(|_| respond(ok()));
+    let scenes = std::iter::once(late()).chain(health_checks).collect();
+    let busy = ScriptedAgent::start_with(config(), scenes).await;
+    let silent = ScriptedAgent::start_with(config(), vec![late(), late()]).await;
+    let (of_busy, of_silent) =
+        tokio::join!(busy.client.pass(&request), silent.client.pass(&request));
+    assert_eq!(of_busy.unwrap().status(), 200);
+    let error = of_silent.unwrap_err();
+    assert!(matches!(error, ClientError::TimedOut { .. }), "{error}");
+}
