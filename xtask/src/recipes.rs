@@ -71,12 +71,6 @@ pub fn test(workspace: &Workspace) -> ExitCode {
     } else {
         steps.fail("tests", "the build failed, see above");
     }
-    // Alone, because it checks how fast the agents answer.
-    let mut day = Command::new(workspace.target("release/tidings-day"));
-    steps.run(
-        "a day",
-        day.env("TIDINGS_BIN", workspace.tidings("release")),
-    );
     // Its feature changes a type that the other tests use.
     let first_client = "--features tidings-event/without-publisher --test released_92a82fe";
     steps.test(
@@ -103,6 +97,10 @@ pub fn test(workspace: &Workspace) -> ExitCode {
         bench.args(arguments.split(' ')).arg("--quick");
         bench.current_dir(workspace.root());
         steps.run(name, bench.env("TIDINGS_BIN", workspace.tidings("release")));
+    }
+    // Last, because it replaces the program with an optimised one.
+    if let Some(mut day) = steps.attempt("build for the day", || day_command(workspace)) {
+        steps.run("a day in a cluster", &mut day);
     }
     steps.finish()
 }
@@ -214,22 +212,19 @@ pub fn cluster(workspace: &Workspace, rounds: u32) -> ExitCode {
     steps.finish()
 }
 
-/// A day in a cluster. `TIDINGS_BIN` names the program; otherwise it is built.
+/// A day in a cluster.
 pub fn day(workspace: &Workspace, arguments: &[String]) -> Result<ExitCode> {
-    let given = std::env::var_os("TIDINGS_BIN").map(std::path::absolute);
-    let program = match given.transpose()? {
-        Some(program) => program,
-        None => {
-            build(workspace, "release", &["tidings"])?;
-            workspace.tidings("release")
-        }
-    };
-    build(workspace, "release", &["tidings-day"])?;
-    replace_by(
-        Command::new(workspace.target("release/tidings-day"))
-            .args(arguments)
-            .env("TIDINGS_BIN", program),
-    )
+    replace_by(day_command(workspace)?.args(arguments))
+}
+
+/// Builds the day's test, and the program in the profile `release`: the test checks how fast the agents answer.
+fn day_command(workspace: &Workspace) -> Result<Command> {
+    // With the examples, the libraries have the same features as in the tests, and are not built again.
+    let build = "build --quiet --release --workspace --bin tidings --bin tidings-day --examples";
+    commands::run(&mut workspace.cargo(build.split(' ')))?;
+    let mut day = Command::new(workspace.target("release/tidings-day"));
+    day.env("TIDINGS_BIN", workspace.tidings("release"));
+    Ok(day)
 }
 
 /// Long fuzzing with cargo-fuzz; the short form on stable is part of [`test()`].
