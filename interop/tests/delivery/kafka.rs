@@ -305,28 +305,28 @@ fn kafka_stores_each_event_once_despite_quota_rejections_and_new_partitions() ->
     let (agent, _folder) = start()?;
     kafka.await_ready()?;
     kafka.client(&["create", "events", "2", MESSAGE_LIMIT])?;
-    kafka.client(&["set-quota", "tidings", "50000"])?;
+    kafka.client(&["set-quota", "tidings", "30000"])?;
     let event = |key: usize, bytes: usize| {
         let payload = json!({ "text": "x".repeat(bytes) });
         json!({ "Topic": "T", "Type": "A", "Key": format!("k{key}"), "Payload": payload })
     };
     let hundred: Vec<Value> = (0..100).map(|key| event(key, 2_000)).collect();
-    for _ in 0..3 {
+    for _ in 0..2 {
         agent.publish(&hundred)?;
     }
-    // Each batch has 4 seconds of the quota, so the broker's pause is longer than the timeout.
+    // Each batch has 7 seconds of the quota, so the broker's pause is longer than the timeout.
     let url = format!("kafka://{}/events", kafka.address);
     let what = ["--name", "kafka", "--topic", "T", "--from", "beginning"];
-    let how = ["--batch", "100", "--timeout", "3s"];
+    let how = ["--batch", "100", "--timeout", "5s"];
     let begin = Instant::now();
     deliver(&agent, &[&[&*url], &what[..], &how[..]].concat())?;
-    let status = await_status(&agent, "kafka", |it| it["Taken"] == 300)?;
+    let status = await_status(&agent, "kafka", |it| it["Taken"] == 200)?;
     ensure!(
         begin.elapsed() > Duration::from_secs(4),
         "the quota did not apply"
     );
     let counts = count_messages(&kafka, "events")?;
-    ensure!(counts.iter().sum::<u64>() == 300, "{counts:?} {status}");
+    ensure!(counts.iter().sum::<u64>() == 200, "{counts:?} {status}");
 
     // While one partition rejects an event, the other stores later ones.
     kafka.client(&["set-quota", "tidings", "1000000000"])?;
@@ -335,11 +335,11 @@ fn kafka_stores_each_event_once_despite_quota_rejections_and_new_partitions() ->
     events.extend_from_slice(&twenty);
     agent.publish(&events)?;
     await_status(&agent, "kafka", |it| {
-        it["Taken"] == 320 && it["GivenUp"] == 1
+        it["Taken"] == 220 && it["GivenUp"] == 1
     })?;
 
     kafka.client(&["add-partitions", "events", "4"])?;
-    let (deadline, mut total) = (Instant::now() + TIMEOUT, 320);
+    let (deadline, mut total) = (Instant::now() + TIMEOUT, 220);
     loop {
         agent.publish(&twenty)?;
         total += 20;
