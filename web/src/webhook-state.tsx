@@ -17,7 +17,9 @@ export interface WebhookInfo {
   DeadEvents?: number;
   Failing?: { Error: string } | null;
   Disabled?: { Reason: string } | null;
-  /** What to mend, although the webhook works. */
+  /** Missing in responses of earlier versions. */
+  Owner?: { Kind: string; Accessor: string; Name: string };
+  /** What to mend, such as an owner without access. */
   Warning?: string;
 }
 

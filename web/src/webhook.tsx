@@ -54,7 +54,7 @@ export function Webhook({ api, route, navigate }: Props): JSX.Element {
 }
 
 function Facts({ webhook }: { webhook: WebhookInfo }): JSX.Element {
-  const { Url, Topics, Namespace, Filter, Format, Index, Lag, Failing, Disabled, Warning } = webhook;
+  const { Url, Topics, Namespace, Filter, Format, Index, Lag, Failing, Disabled, Owner, Warning } = webhook;
   const problem = Disabled?.Reason ?? Failing?.Error ?? Warning;
   const events = [
     Topics.length > 0 ? Topics.join(", ") : "all topics",
@@ -69,6 +69,12 @@ function Facts({ webhook }: { webhook: WebhookInfo }): JSX.Element {
       <dd>
         {truncate(events.join(" · "), 2500)}, in the format {Format}
       </dd>
+      {Owner && (
+        <>
+          <dt>Owner</dt>
+          <dd>{truncate(`${Owner.Accessor || Owner.Kind}${Owner.Name && ` (${Owner.Name})`}`, 300)}</dd>
+        </>
+      )}
       <dt>Progress</dt>
       <dd>
         {`index ${formatCount(Index)}, `}
