@@ -1,6 +1,7 @@
 //! The handlers of a relay that starts while no server is reachable.
 
 use anyhow::Result;
+use serde_json::json;
 use tidings_interop::Agent;
 
 use crate::support::{TOKEN, event, guarded, send, start_relay, wait_until};
@@ -32,6 +33,10 @@ fn handler_of_a_relay_gets_every_event_since_its_start() -> Result<()> {
     server.restart_in_place()?;
     server.await_ready()?;
     server.publish(&[event("a", "direct")])?;
+    // As from the spool of another relay.
+    for _ in 0..5 {
+        server.publish(&[json!({ "Topic": "U", "Type": "X", "Time": "2020-01-01T00:00:00Z" })])?;
+    }
     // Not a wait for a condition: the relay has to notice that its start was a while ago.
     std::thread::sleep(std::time::Duration::from_millis(600));
     relay.agent.resume()?;

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
 use http::{HeaderMap, Method};
-use serde_json::Value;
+use serde::Deserialize;
 use tidings_api::{FollowChunk, FollowRequest, FollowStart, ForwardRequest, Upstream as _};
 use tidings_event::{Filter, FrameView, Index, NamespaceSet, Timestamp, TopicSet};
 use tidings_event_handlers::{Handlers, TimelineEvent};
@@ -24,6 +24,9 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Time within which a relay's first stream counts as opened at the start.
 const START_DELAY_MAX: Duration = Duration::from_millis(500);
+
+/// Pages of the history, of up to 1,000 frames each, that a relay searches for its start.
+const START_PAGES_MAX: usize = 100;
 
 /// Runs until it is dropped.
 pub(super) async fn run(role: Role, handlers: Handlers) {
@@ -105,38 +108,71 @@ async fn find_start(relay: &tidings_relay::Relay, topics: &[String]) -> Index {
             Err(_) => sleep(RETRY_DELAY).await,
         }
     };
-    // From the elapsed time, because a machine may set its clock only when its network is back.
-    let by_time = match started.elapsed() {
-        delay if delay > START_DELAY_MAX => {
-            first_frame_since(relay, SystemTime::now() - delay).await
-        }
-        _ => None,
+    let delay = started.elapsed();
+    let by_time = match delay > START_DELAY_MAX {
+        true => first_frame_within(relay, delay, opened_at).await,
+        false => opened_at,
     };
-    let earlier = by_time.into_iter().chain(relay.first_published().await);
-    earlier.fold(opened_at, Index::min)
+    let own = relay.first_published().await;
+    own.map_or(by_time, |own| own.min(by_time))
 }
 
-/// Asks a server for the first frame at or after a time.
-async fn first_frame_since(relay: &tidings_relay::Relay, time: SystemTime) -> Option<Index> {
-    let time = Timestamp::from(time);
+/// Finds the first frame with an event of the last `period`; `end` if there is none before it.
+///
+/// Reads back until a whole page has no such event. A server's search by time would stop at the old events that spools
+/// send after an outage.
+async fn first_frame_within(relay: &tidings_relay::Relay, period: Duration, end: Index) -> Index {
+    // From the elapsed time, because a machine may set its clock only when its network is back.
+    let now = SystemTime::now();
+    let recent = Timestamp::from(now - period)..=Timestamp::from(now);
+    let (mut first, mut before) = (end, end.get());
+    for _ in 0..START_PAGES_MAX {
+        let Some(page) = read_page(relay, before).await else {
+            break;
+        };
+        let mut events = page.frames.iter().flat_map(|frame| &frame.events);
+        let Some(event) = events.find(|event| recent.contains(&event.time)) else {
+            return first;
+        };
+        (first, before) = (Index(event.index), page.from);
+    }
+    warn!(
+        %first,
+        "cannot read the history back to the start of this agent: handlers may miss earlier events"
+    );
+    first
+}
+
+/// The relevant part of a page of the history.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Page {
+    from: u64,
+    frames: Vec<PageFrame>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct PageFrame {
+    events: Vec<PageEvent>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct PageEvent {
+    index: u64,
+    time: Timestamp,
+}
+
+async fn read_page(relay: &tidings_relay::Relay, before: u64) -> Option<Page> {
     let forwarding = relay.forward(ForwardRequest {
         method: Method::GET,
-        target: format!("/v1/history?namespace=*&limit=1&after={time}"),
+        target: format!("/v1/history?namespace=*&limit=1000&before={before}"),
         headers: HeaderMap::new(),
         body: Bytes::new(),
     });
-    let read = async {
-        let pieces: Vec<Bytes> = forwarding.await.ok()?.body.try_collect().await.ok()?;
-        let page: Value = serde_json::from_slice(&pieces.concat()).ok()?;
-        page["From"].as_u64().map(Index)
-    };
-    let first = read.await;
-    if first.is_none() {
-        warn!(
-            "cannot read the history: handlers may miss events from before the first connection to a server"
-        );
-    }
-    first
+    let pieces: Vec<Bytes> = forwarding.await.ok()?.body.try_collect().await.ok()?;
+    serde_json::from_slice(&pieces.concat()).ok()
 }
 
 fn follow_request(topics: &[String], from: FollowStart) -> FollowRequest {
