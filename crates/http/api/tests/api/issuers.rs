@@ -423,3 +423,39 @@ async fn records_that_would_have_no_effect_are_refused() {
             .contains("http.token_file")
     );
 }
+
+#[tokio::test]
+async fn open_publisher_with_a_jwt_follows_its_policy_and_ends_with_its_issuer() {
+    let (server, issuer) = (guarded_server().await, JwtIssuer::new());
+    let permit = async |namespace: &str| {
+        let policy = json!({ "Rules": [{ "Namespace": namespace, "Permissions": ["publish"] }] });
+        send(&server, OWN, "PUT", "/v1/policies/team", &policy).await;
+    };
+    permit("a").await;
+    put_issuer(&server, "i", &json!({ "Jwks": issuer.public_keys() })).await;
+    let token = issuer.sign(&claims(&json!({})));
+    let headers = [
+        ("x-nomad-token", &*token),
+        ("content-type", "application/x-ndjson"),
+        ("transfer-encoding", "chunked"),
+    ];
+    let mut publisher = Connection::connect(server.addr).await;
+    publisher
+        .send_head("POST", "/v1/events", &headers, None)
+        .await;
+    assert_eq!(publisher.head().await.status, 200);
+    let mut is_accepted = async || {
+        publisher
+            .send_chunk(b"{\"Topic\":\"T\",\"Type\":\"X\",\"Namespace\":\"b\"}\n")
+            .await;
+        publisher.frames(1).await[0]["Index"].is_u64()
+    };
+    assert!(!is_accepted().await);
+    permit("b").await;
+    eventually("the new policy applies", is_accepted).await;
+    send(&server, OWN, "DELETE", "/v1/issuers/i", &Value::Null).await;
+    assert_eq!(
+        publisher.frames(1).await[0]["Error"]["Code"],
+        "access_changed"
+    );
+}

@@ -60,8 +60,6 @@ struct Shared {
     config: RpcConfig,
     /// The current key. That in `config` is only the first one.
     auth_key: watch::Sender<String>,
-    /// Counts the wrong keys of all clients, and limits the lines about them.
-    wrong_keys: std::sync::Mutex<(u64, LogThrottle)>,
     /// Cancelled when the server shuts down.
     stop: CancellationToken,
 }
@@ -72,7 +70,6 @@ impl RpcServer {
         let stop = CancellationToken::new();
         RpcServer {
             shared: Arc::new(Shared {
-                wrong_keys: std::sync::Mutex::default(),
                 pool,
                 logs,
                 agent_info,

@@ -10,6 +10,7 @@ use tidings_gossip::Name;
 use tidings_gossip::serf::QueryParams;
 use tidings_gossip::wire::WireError;
 use tidings_gossip::wire::serf::{Filter, Tags};
+use tidings_rare_warning::warn_rarely;
 use tidings_serf_node::{EventFilter, KeyOperation, PoolStopped, SubscriptionMode};
 use tokio::task::{AbortHandle, JoinSet};
 use tracing::{debug, error, info, warn};
@@ -192,12 +193,9 @@ impl Session {
         let expected = self.shared.auth_key.borrow().clone();
         let is_correct = bool::from(expected.as_bytes().ct_eq(key.as_ref()));
         self.has_key |= is_correct;
-        if !is_correct && let Ok(mut wrong_keys) = self.shared.wrong_keys.lock() {
-            let (count, throttle) = &mut *wrong_keys;
-            *count += 1;
-            if throttle.is_due(*count) {
-                warn!(target: "agent.ipc", "Refused client {}: its RPC auth key is wrong ({count} so far)", self.peer);
-            }
+        if !is_correct {
+            let address = self.peer.ip();
+            warn_rarely!(address, %address, "refused a client of Serf RPC: its RPC auth key is wrong");
         }
         let error = if is_correct {
             ""
