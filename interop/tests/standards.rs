@@ -195,6 +195,7 @@ const REQUESTS: &[(&str, &str, &str, &str)] = &[
     ("DELETE", "/v1/policies/p", "", ""),
     ("DELETE", "/v1/policies/p", "", ""),
     ("GET", "/v1/status", "", ""),
+    ("GET", "/v1/health/gluster", "", ""),
     ("GET", "/v1/health/live", "", ""),
     ("GET", "/v1/health/ready", "", ""),
     ("GET", "/v1/metrics", "", ""),

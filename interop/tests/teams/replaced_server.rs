@@ -42,6 +42,10 @@ fn clients_and_relays_leave_a_server_that_is_being_replaced() -> Result<()> {
         let answer = send(lost, token, "POST", "/v1/events", &event("default", "k"))?;
         assert_eq!((answer.status, &*answer.error_code()?), (503, "no_leader"));
     }
+    // An empty page would say that nothing has happened.
+    for target in ["/v1/history", "/v1/history/rates"] {
+        assert_eq!(send(lost, TOKEN, "GET", target, &Value::Null)?.status, 503);
+    }
     for target in ["/v1/tokens/check", "/v1/apps/any/check?policies=true"] {
         let headers = [("X-Nomad-Token", TOKEN)];
         let body = team.secret.as_bytes();

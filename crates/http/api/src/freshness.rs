@@ -70,6 +70,18 @@ impl Freshness {
     }
 }
 
+/// Checks that the server has a history. One that waits for its cluster, or is being replaced, would answer that nothing
+/// has happened.
+pub(crate) fn check_has_history(app: &ServerApp) -> Result<(), ApiError> {
+    match app.state().timeline.is_some() || app.timeline.has_leader() {
+        true => Ok(()),
+        false => Err(ApiError::unavailable(
+            "no_leader",
+            "this server has not received the timeline yet: ask another server, or retry later",
+        )),
+    }
+}
+
 /// Returns the state as fresh as the query string requires.
 pub(crate) async fn read_state(
     app: &ServerApp,

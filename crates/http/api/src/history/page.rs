@@ -12,6 +12,7 @@ use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::filter_parameters::parse_filter;
 use crate::frame_lines::index_of;
+use crate::freshness::check_has_history;
 use crate::query_parameters::QueryParameters;
 use crate::response::{json_text_response, set_no_store, set_timeline_header};
 
@@ -75,6 +76,7 @@ pub(crate) async fn page(
             })?,
     };
     let filter = parse_filter(&query, app.config.stream.topics_max, &caller).await?;
+    check_has_history(&app)?;
     let history = app.timeline.broker().history();
     let read = move || Page::read(&*history, request, limit, &filter);
     let page = app

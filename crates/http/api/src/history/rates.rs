@@ -17,6 +17,7 @@ use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::filter_parameters::parse_filter;
 use crate::frame_lines::{index_of, split_lines};
+use crate::freshness::check_has_history;
 use crate::query_parameters::QueryParameters;
 use crate::response::{json_response, set_no_store, set_timeline_header};
 
@@ -42,6 +43,7 @@ pub(crate) async fn rates(
     let query = QueryParameters::parse(query.as_deref());
     let span = Span::parse(&query, Timestamp::from(SystemTime::now()))?;
     let filter = parse_filter(&query, app.config.stream.topics_max, &caller).await?;
+    check_has_history(&app)?;
     let history = app.timeline.broker().history();
     let (event_times, timeline) = (Arc::clone(&app.event_times), app.state().timeline);
     let count = move || {
