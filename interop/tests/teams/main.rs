@@ -1,6 +1,7 @@
 //! Two teams share one server, also through a relay: neither sees nor changes the other's events.
 
 mod audit;
+mod ids;
 mod publishers;
 mod relay_answers;
 mod replaced_server;
