@@ -17,7 +17,7 @@ mod token;
 
 pub use grants::Grants;
 pub use issuer::{ISSUER_PREFIX, ISSUERS_MAX, Issuer, IssuerError, IssuerGrant};
-pub use policy::{Level, Permission, Policy, PolicyError, Right, Rights, Rule};
+pub use policy::{Level, Permission, Policy, PolicyError, RESERVED_TOPICS, Right, Rights, Rule};
 pub use records::{
     ANONYMOUS_POLICY, POLICIES_MAX, POLICY_PREFIX, TOKEN_PREFIX, TOKENS_MAX, find_policy,
     grants_of, is_built_in, policy_record, token_record,

@@ -1,6 +1,9 @@
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+/// Topics of events that only tidings itself publishes.
+pub const RESERVED_TOPICS: [&str; 5] = ["Audit", "Catalog", "Delivery", "Member", "Timeline"];
+
 /// Rules in one policy.
 const RULES_MAX: usize = 256;
 /// Length of a namespace, topic or key prefix in a rule.
@@ -159,6 +162,16 @@ pub enum PolicyError {
         /// Position of the rule, from 1 on.
         rule: usize,
     },
+    /// A rule only permits changes that no caller can make.
+    #[error(
+        "rule {rule} has no effect, because only tidings itself publishes to the topic {topic}: use read, or another topic"
+    )]
+    ReservedTopic {
+        /// Position of the rule, from 1 on.
+        rule: usize,
+        /// The topic.
+        topic: String,
+    },
     /// A rule permits nothing.
     #[error("rule {rule} has no permissions: use read, publish, write or deny")]
     NoPermission {
@@ -208,10 +221,15 @@ impl Rule {
                 return Err(PolicyError::Pattern { rule, text });
             }
         }
-        match self.permissions.is_empty() {
-            true => Err(PolicyError::NoPermission { rule }),
-            false => Ok(()),
+        if self.permissions.is_empty() {
+            return Err(PolicyError::NoPermission { rule });
         }
+        let is_change = |it: &Permission| matches!(it, Permission::Publish | Permission::Write);
+        if RESERVED_TOPICS.contains(&&*self.topic) && self.permissions.iter().all(is_change) {
+            let topic = self.topic.clone();
+            return Err(PolicyError::ReservedTopic { rule, topic });
+        }
+        Ok(())
     }
 }
 
@@ -299,5 +317,14 @@ mod tests {
             check(rule("a", &[])),
             Err(PolicyError::NoPermission { rule: 1 })
         );
+        let on_audit = |permission| Rule {
+            topic: "Audit".to_owned(),
+            ..rule("*", &[permission])
+        };
+        assert_eq!(check(on_audit(Permission::Read)), Ok(()));
+        assert!(matches!(
+            check(on_audit(Permission::Publish)),
+            Err(PolicyError::ReservedTopic { rule: 1, .. })
+        ));
     }
 }

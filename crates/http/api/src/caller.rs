@@ -13,15 +13,12 @@ use std::task::Context;
 use axum::extract::FromRequestParts;
 use http::StatusCode;
 use http::request::Parts;
-use tidings_access::{Creator, Grants, Level, Permission, Right};
+use tidings_access::{Creator, Grants, Level, Permission, RESERVED_TOPICS, Right};
 use tidings_event::{DEFAULT_NAMESPACE, Filter, NewEvent, Timestamp};
 
 use crate::app::App;
 use crate::error::ApiError;
 use crate::shutdown::{ShutdownSignal, ShutdownWatch};
-
-/// Topics of events that only tidings itself publishes.
-const RESERVED_TOPICS: [&str; 5] = ["Audit", "Catalog", "Delivery", "Member", "Timeline"];
 
 /// Error code for an event of a topic that only tidings itself publishes to.
 pub const RESERVED_TOPIC_CODE: &str = "topic_reserved";
