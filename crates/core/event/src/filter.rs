@@ -71,6 +71,11 @@ impl Filter {
         self.visibility.is_some()
     }
 
+    /// Whether it has an expression or a search, which can cost many times more than the other conditions.
+    pub fn has_expression(&self) -> bool {
+        self.expression.is_some()
+    }
+
     /// Whether the event matches.
     pub fn matches(&self, event: &EventView<'_>) -> bool {
         self.namespaces

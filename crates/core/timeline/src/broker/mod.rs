@@ -54,8 +54,8 @@ pub struct BrokerConfig {
     /// Memory limit of all data read from disk for subscriptions. Above it, subscriptions read smaller
     /// chunks and do not read ahead, so that any number of stalled readers stays cheap. Default 256 MiB.
     pub history_buffer_bytes_max: usize,
-    /// Reads from disk that are filtered at the same time, each on a thread of its own; further ones wait. More threads
-    /// than processors would only delay publishers and heartbeats. Default 2.
+    /// Reads from disk that expressions filter at the same time, each on a thread of its own; further ones wait. More
+    /// threads than processors would only delay publishers and heartbeats. Default 2.
     pub history_filters_max: usize,
     /// Delay of the next wake-up for each subscription woken now. Waking one costs a few microseconds; with
     /// the delay, each finds more frames under load. Default 4 µs.

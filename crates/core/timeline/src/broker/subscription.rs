@@ -330,7 +330,8 @@ impl Subscription {
             self.broker.config.history_read_bytes
         };
         self.broker.history_reads.fetch_add(1, Ordering::Relaxed);
-        let is_cheap = filter.matches_default_namespace();
+        // Such a reader must not wait behind searches: it may have to keep up with the publishers.
+        let is_cheap = !filter.has_expression();
         let read = move || {
             let mut read = history.read(from, bytes_max, &digests)?;
             let wants_all = filter.is_everything()
