@@ -30,14 +30,14 @@ use crate::servers::Servers;
 
 /// How long a stream and its rings outlive their last subscription, so that a client that reconnects finds the
 /// frames that it missed.
-const UNUSED_TTL: Duration = Duration::from_secs(60);
+const UNUSED_TTL: Duration = Duration::from_secs(10);
 
 /// Views of one stream without a subscription. Each costs an evaluation of its filter for every frame, so beyond this
 /// number the oldest are evicted early.
 const UNUSED_VIEWS_MAX: usize = 16;
 
 /// Interval at which unused views and streams are evicted.
-const EVICTION_INTERVAL: Duration = Duration::from_secs(10);
+const EVICTION_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Pause before looking for a successor of a stream that has just ended.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
@@ -408,6 +408,9 @@ impl SharedStream {
     fn push(&self, index: Index, line: Bytes) -> usize {
         let mut state = self.state.lock();
         state.position = index;
+        // An expression that no subscriber needs would delay the other views. A client that returns catches up instead.
+        let is_waste = |used: &ViewUse| used.is_unused() && used.view.filter.has_expression();
+        state.views.retain(|used| !is_waste(used));
         for ViewUse { view, .. } in &state.views {
             let mut ring = view.ring.lock();
             match view.filter.select(&line) {

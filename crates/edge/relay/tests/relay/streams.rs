@@ -444,5 +444,10 @@ async fn g8_filters_of_subscribers_that_left_do_not_accumulate() {
     assert!(filters.as_u64().unwrap() < 50, "{filters}");
     publish(&server, 1, 2).await;
     assert_eq!(indexes(&mut staying, 1).await, [2]);
+    wait_until(async || {
+        publish(&server, 3, 3).await;
+        agent.status_value("/Relay/Filters").await == 1
+    })
+    .await;
     agent.stop().await;
 }
