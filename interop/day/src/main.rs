@@ -35,7 +35,7 @@ use crate::fact::Team;
 use crate::random::Random;
 
 /// Threads that use the cluster at the same time.
-const USERS: usize = 6;
+const USERS: usize = 10;
 /// Restarts of servers, evenly spread over the events.
 const RESTARTS: u64 = 3;
 /// Interval of the lines that show the progress.

@@ -16,6 +16,12 @@ const MIB: u64 = 1 << 20;
 
 /// The figures of "How much memory and disk to plan" in `docs/operations.md`, for the limits of this cluster.
 fn planned_bytes(agent: usize, events: u64) -> u64 {
+    let used = used_bytes_max(agent, events);
+    let kept_by_allocator = used / 3;
+    used + kept_by_allocator
+}
+
+fn used_bytes_max(agent: usize, events: u64) -> u64 {
     let (at_start, buffered_requests) = (25_000_000, 32 * MIB);
     if agent == RELAY {
         let rings = 64 * MIB;

@@ -141,6 +141,15 @@ pub fn read_everything(day: &Day) -> Result<()> {
     for action in &ACTIONS {
         perform(day, action, Team::Shop, 0, &Query::everything(), 0)?;
     }
+    let (caller, query) = (Team::Shop, Query::everything());
+    let visit = Visit {
+        day,
+        agent: 0,
+        caller,
+        team: caller,
+        query,
+    };
+    day.count("rates", rates::count_first_steps(&visit).context("rates")?);
     streams::read_everything(day)
 }
 

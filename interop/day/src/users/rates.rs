@@ -12,6 +12,10 @@ use crate::generator::{DAY_SECONDS, rfc3339};
 use crate::random::Random;
 
 const STEPS: usize = 20;
+/// Requests until a step is exact. With each, the server reads the times of more events.
+const REQUESTS_MAX: usize = 4;
+/// Fewer events than the 32 MiB that the server reads for that.
+const EVENTS_READ_PER_REQUEST: usize = 20_000;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -23,10 +27,36 @@ struct Rates {
 /// Compares the steps that the response calls exact. Estimates must at least name only topics that the query selects.
 pub fn count(visit: &Visit<'_>, mut random: Random) -> Result<usize> {
     let day = visit.day;
-    let events_per_step = random.pick(&[30, 100, 100, 3_000]);
-    let step = (u64::from(DAY_SECONDS) * events_per_step / day.events).clamp(1, 120) as u32;
     let passed = u64::from(DAY_SECONDS) * day.published() / day.events;
-    let from = (day.start + random.below(passed as usize) as u32) / step * step;
+    let second = random.skewed_below(passed as usize) as u32;
+    compare(
+        visit,
+        second,
+        random.pick(&[30, 100, 100, 3_000]),
+        REQUESTS_MAX,
+    )
+}
+
+/// Repeats a request for the first steps of the day until the server has read the times of all events.
+pub fn count_first_steps(visit: &Visit<'_>) -> Result<usize> {
+    let requests_max = REQUESTS_MAX + visit.day.events as usize / EVENTS_READ_PER_REQUEST;
+    let compared = compare(visit, 0, 30, requests_max)?;
+    ensure!(
+        compared > 0,
+        "no step is exact after {requests_max} requests"
+    );
+    Ok(compared)
+}
+
+fn compare(
+    visit: &Visit<'_>,
+    second: u32,
+    events_per_step: u64,
+    requests_max: usize,
+) -> Result<usize> {
+    let day = visit.day;
+    let step = (u64::from(DAY_SECONDS) * events_per_step / day.events).clamp(1, 120) as u32;
+    let from = (day.start + second) / step * step;
     let counts_up_to = |index: u64| {
         let mut counts: BTreeMap<Topic, [u64; STEPS]> = BTreeMap::new();
         let model = day.model.read();
@@ -53,7 +83,13 @@ pub fn count(visit: &Visit<'_>, mut random: Random) -> Result<usize> {
         "/v1/history/rates?{}&step={step}s&from={start}&to={end}",
         visit.query.parameters()
     );
-    let rates: Rates = serde_json::from_slice(&visit.get(&target)?.body)?;
+    let request = || Ok::<Rates, anyhow::Error>(serde_json::from_slice(&visit.get(&target)?.body)?);
+    let mut rates = request()?;
+    for _ in 1..requests_max {
+        if !rates.exact.contains(&true) {
+            rates = request()?;
+        }
+    }
     day.await_model()?;
     let at_most = counts_up_to(u64::MAX);
 

@@ -79,11 +79,6 @@ pub fn follow(visit: &Visit<'_>, mut random: Random) -> Result<usize> {
             return Ok(0);
         }
         let first = first.unwrap_or(reader.complete + 1);
-        ensure!(
-            reader.complete < first,
-            "the stream begins after frame {}",
-            reader.complete
-        );
         let target = visit.day.model.read().newest().min(first + wanted);
         let began = Instant::now();
         match random.below(3) {

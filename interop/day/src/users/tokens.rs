@@ -59,24 +59,23 @@ pub fn revoke(visit: &Visit<'_>, _: Random) -> Result<usize> {
             ensure!(is_in_time(), "a stream outlives its token");
         }
     }
+    if !cluster.has_any_restarted(epochs) {
+        day.note_peak(
+            "end of a revoked token's streams, ms".to_owned(),
+            revoked.elapsed().as_millis() as u64,
+        );
+    }
     wait_for("a revoked token to be rejected", || {
         ensure!(
             is_in_time(),
             "a revoked token works after {:?}",
             revoked.elapsed()
         );
-        let history = format!("/v1/history?namespace={}", visit.team.namespace());
         let status = cluster
-            .send(agent, &token.secret, "GET", &history, b"")?
+            .send(agent, &token.secret, "GET", "/v1/tokens/self", b"")?
             .status;
         Ok((status == 403).then_some(()))
     })?;
-    if !cluster.has_any_restarted(epochs) {
-        day.note_peak(
-            "end of a revoked token, ms".to_owned(),
-            revoked.elapsed().as_millis() as u64,
-        );
-    }
     Ok(count)
 }
 
