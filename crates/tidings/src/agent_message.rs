@@ -1,7 +1,7 @@
 //! Translates the agent's error messages for the command line: they name routes of the API and parts of its requests.
 
 /// Texts of messages, and the same for the command line. Longer routes come before those that they begin with.
-const TRANSLATIONS: [(&str, &str); 15] = [
+const TRANSLATIONS: [(&str, &str); 16] = [
     (
         "GET /v1/webhooks/NAME/attempts",
         "`tidings webhook attempts list NAME`",
@@ -12,6 +12,7 @@ const TRANSLATIONS: [(&str, &str); 15] = [
     ),
     ("GET /v1/webhooks", "`tidings webhook list`"),
     ("GET /v1/servers", "`tidings server list`"),
+    ("GET /v1/tokens", "`tidings token list`"),
     ("GET /v1/catalog", "`tidings catalog list`"),
     ("POST /v1/history/head", "`tidings verify --head --seal`"),
     ("GET /v1/history/head", "`tidings verify --head`"),
