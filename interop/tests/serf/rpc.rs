@@ -102,6 +102,9 @@ impl Rpc {
     pub fn stream(&mut self, events: &str) {
         let header = self.ask("stream", Some(map([("Type", events.into())])));
         assert_eq!(text(entry(&header, "Error")), "");
+        // Serf subscribes only after its response, but before it reads the next request.
+        self.ask("stats", None);
+        self.next();
     }
 
     /// The next record without its header, or `None` if the agent has closed the connection.
