@@ -53,8 +53,8 @@ async fn concurrent_proposals_get_contiguous_indexes() {
     assert!(status.batches <= status.groups, "{status:?}");
     assert_eq!(
         (status.groups, status.commands),
-        (321, 961),
-        "includes the creation of the timeline"
+        (322, 962),
+        "includes the two commands of a first start"
     );
     assert_eq!(status.role.as_str(), "leader");
     assert_eq!(status.leader, Some(crate::server::NODE));
