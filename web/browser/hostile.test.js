@@ -39,7 +39,7 @@ async function assertUnharmed(page) {
     isOwned: (globalThis.owned ?? {}.owned) !== undefined,
     scripts: document.querySelectorAll("script").length,
     images: document.querySelectorAll(
-      "img:not([src='/icon.svg']), iframe, object, embed, link:not([rel=icon],[rel=stylesheet])",
+      "img:not([src='./icon.svg']), iframe, object, embed, link:not([rel=icon],[rel=stylesheet])",
     ).length,
     width: document.documentElement.scrollWidth <= document.documentElement.clientWidth,
   }));

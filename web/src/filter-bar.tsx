@@ -1,5 +1,5 @@
 import type { JSX } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import { findTopic } from "./colour";
 import { truncate } from "./escape";
@@ -103,7 +103,8 @@ function SearchField({ filter, navigate, onLeave }: Omit<Props, "at"> & { onLeav
   const timer = useRef(0);
   /** Whether the user is typing, so that the browser's Back button leads to what was shown before. */
   const isTyping = useRef(false);
-  useEffect(() => {
+  // An ordinary effect runs later, and on a busy machine would undo the keys that were typed meanwhile.
+  useLayoutEffect(() => {
     // The trimmed text must not replace what the user is typing.
     setText((text) => (text.trim() === filter.search ? text : filter.search));
   }, [filter.search]);
