@@ -15,7 +15,6 @@ use tidings_raft::{
     DiskLimits, OpenError, PeersConfig, PeersLimits, QueueLimits, Replica, ReplicaConfig,
     TcpTransport, VerifyHistory, set_aside,
 };
-use tidings_timeline::BrokerConfig;
 use tokio::sync::watch;
 use tokio::time;
 
