@@ -15,7 +15,7 @@ use anyhow::{Context, Result};
 
 use crate::cluster::{RELAY, SERVERS, name};
 use crate::day::Day;
-use crate::fact::Team;
+use crate::fact::{Team, Topic};
 use crate::query::Query;
 use crate::random::Random;
 
@@ -141,7 +141,13 @@ pub fn read_everything(day: &Day) -> Result<()> {
     for action in &ACTIONS {
         perform(day, action, Team::Shop, 0, &Query::everything(), 0)?;
     }
-    let (caller, query) = (Team::Shop, Query::everything());
+    // Only a selective query is exact: late events of the first hour belong to these steps too.
+    let topics = (0..3).map(|job| (Some(Topic::Evaluation), Some(job)));
+    let query = Query {
+        topics: topics.collect(),
+        ..Query::everything()
+    };
+    let caller = Team::Shop;
     let visit = Visit {
         day,
         agent: 0,

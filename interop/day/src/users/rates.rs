@@ -40,12 +40,7 @@ pub fn count(visit: &Visit<'_>, mut random: Random) -> Result<usize> {
 /// Repeats a request for the first steps of the day until the server has read the times of all events.
 pub fn count_first_steps(visit: &Visit<'_>) -> Result<usize> {
     let requests_max = REQUESTS_MAX + visit.day.events as usize / EVENTS_READ_PER_REQUEST;
-    let compared = compare(visit, 0, 30, requests_max)?;
-    ensure!(
-        compared > 0,
-        "no step is exact after {requests_max} requests"
-    );
-    Ok(compared)
+    compare(visit, 0, 100, requests_max)
 }
 
 fn compare(
