@@ -311,7 +311,7 @@ Examples:
 
 Each webhook receives every matching event at least once and in order."
     )]
-    Webhook(WebhookVerb),
+    Webhook(Box<WebhookVerb>),
     /// Show the delivery status of each webhook
     #[command(after_help = "\
 Examples:

@@ -102,7 +102,7 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         Verb::State(verb) => block_on(state::run(verb, connection.client()?)),
         Verb::Status(args) => block_on(status::run(args, connection.client()?)),
         Verb::Server(verb) => block_on(server::run(verb, || connection.client())),
-        Verb::Webhook(verb) => block_on(webhook::run(verb, connection.client()?)),
+        Verb::Webhook(verb) => block_on(webhook::run(*verb, connection.client()?)),
         Verb::Deliveries(args) => block_on(deliveries::run(args, connection.client()?)),
         Verb::Listen(args) => block_on(listen::run(args)),
         Verb::Token(verb) => block_on(token::run(verb, connection.client()?)),

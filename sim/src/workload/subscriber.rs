@@ -119,7 +119,7 @@ async fn read(
     let (topics, expression) = match topic {
         None => (TopicSet::everything(), None),
         // The same frames, found without digests and hints.
-        Some(topic) if *next % 2 == 0 => {
+        Some(topic) if next.is_multiple_of(2) => {
             let expression = Expression::compile(&format!("Topic == '{topic}'"));
             let expression = expression.expect("topics are plain words");
             (TopicSet::everything(), Some(expression))
