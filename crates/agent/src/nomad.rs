@@ -86,7 +86,7 @@ impl NomadFollowers {
     }
 }
 
-/// Checks that the followers can use the certificates as they are now.
+/// Checks that the followers can load the current certificate files.
 pub(crate) fn check_credentials(config: &Config) -> Result<(), tidings_nomad_client::Error> {
     let clusters = std::iter::once(&config.nomad).chain(config.nomad.clusters.values());
     for cluster in clusters.filter(|cluster| !cluster.addresses.is_empty()) {

@@ -36,7 +36,7 @@ fn describe(character: char) -> Option<String> {
 }
 
 /// Replaces special spaces in JSON or TOML by ordinary ones, and drops invisible characters. Strings and comments stay
-/// as they are, so a valid document does not change.
+/// unchanged, so a valid document does not change.
 ///
 /// # Errors
 /// There is a typographic quotation mark or a zero byte outside of strings and comments.
