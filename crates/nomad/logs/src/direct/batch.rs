@@ -7,6 +7,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::config::{DirectConfig, Target};
 use super::json::push_escaped;
+use super::time_text::TimeText;
 
 /// Bytes that end a request for Loki.
 const LOKI_END: &[u8] = b"]}]}";
@@ -24,9 +25,7 @@ pub(crate) struct Batch {
     line_ends: Vec<LineEnd>,
     /// The stream of the latest line, for Loki.
     open_stream: Option<OpenStream>,
-    /// Timestamp of the latest line, in nanoseconds since 1970. Each line has a different one, because targets do not keep
-    /// the order of lines with equal timestamps.
-    last_timestamp: u128,
+    time_text: TimeText,
 }
 
 /// The lines of one log file.
@@ -35,13 +34,6 @@ pub(crate) struct FilePart {
     pub(crate) path: Arc<Path>,
     /// The previous log file with its length, if the first line begins there.
     pub(crate) previous: Option<(Arc<Path>, u64)>,
-    /// Position of the first line.
-    start: u64,
-    /// Timestamp of the first line. That of each other line is later by its distance in bytes, so a line has the same one
-    /// whenever it is read again, even if the lines before it are cut otherwise.
-    first_timestamp: u128,
-    /// The same as text, for targets that do not order lines by their time.
-    time: String,
     first_line: usize,
 }
 
@@ -86,6 +78,8 @@ pub(crate) struct Line<'a> {
     pub(crate) offset: u64,
     /// The position in the file after it.
     pub(crate) end: u64,
+    /// Its time, in nanoseconds since 1970.
+    pub(crate) timestamp: u128,
     /// Whether the next line continues it.
     pub(crate) is_cut: bool,
 }
@@ -93,22 +87,6 @@ pub(crate) struct Line<'a> {
 /// Nanoseconds since 1970.
 pub(crate) fn now_nanos() -> u128 {
     u128::try_from(jiff::Timestamp::now().as_nanosecond()).unwrap_or_default()
-}
-
-/// Formats nanoseconds since 1970 as RFC 3339.
-fn time_text(nanos: u128) -> String {
-    let time = i128::try_from(nanos).map(jiff::Timestamp::from_nanosecond);
-    time.ok()
-        .and_then(Result::ok)
-        .unwrap_or_default()
-        .to_string()
-}
-
-impl FilePart {
-    /// Timestamp of the line at this position.
-    pub(crate) fn timestamp_at(&self, position: u64) -> u128 {
-        self.first_timestamp + u128::from(position.saturating_sub(self.start))
-    }
 }
 
 impl Batch {
@@ -130,7 +108,7 @@ impl Batch {
             parts: Vec::new(),
             line_ends: Vec::new(),
             open_stream: None,
-            last_timestamp: 0,
+            time_text: TimeText::default(),
         }
     }
 
@@ -168,32 +146,18 @@ impl Batch {
         self.line_ends.len()
     }
 
-    /// Starts the lines of a file. They have new timestamps unless they were sent before with `timestamp`.
-    pub(crate) fn begin_part(
-        &mut self,
-        path: Arc<Path>,
-        start: u64,
-        previous: Option<(Arc<Path>, u64)>,
-        timestamp: Option<u128>,
-    ) {
-        let new_timestamp = || now_nanos().max(self.last_timestamp + 1);
-        let first_timestamp = timestamp.unwrap_or_else(new_timestamp);
+    /// Starts the lines of a file.
+    pub(crate) fn begin_part(&mut self, path: Arc<Path>, previous: Option<(Arc<Path>, u64)>) {
         self.parts.push(FilePart {
             path,
             previous,
-            start,
-            first_timestamp,
-            time: time_text(first_timestamp),
             first_line: self.line_ends.len(),
         });
     }
 
     /// Adds a line to the latest part. Returns `false` if the batch has no space for it.
     pub(crate) fn push(&mut self, envelope: &Envelope, line: &Line<'_>) -> bool {
-        let Some(part) = self.parts.last() else {
-            return false;
-        };
-        let timestamp = part.timestamp_at(line.offset);
+        let timestamp = line.timestamp;
         let length = self.body.len();
         let end = match self.encoding {
             Encoding::Loki { .. } => {
@@ -216,7 +180,6 @@ impl Batch {
             position: line.end,
             total_bytes: self.bytes_before(self.line_ends.len()) + line.text.len() as u64,
         });
-        self.last_timestamp = self.last_timestamp.max(timestamp);
         true
     }
 
@@ -273,14 +236,12 @@ impl Batch {
         body.extend_from_slice(&envelope.prefix);
         push_escaped(body, line.text);
         body.extend_from_slice(b"\",\"@timestamp\":\"");
+        self.time_text.push(body, timestamp);
         if let Encoding::Bulk { .. } = self.encoding {
-            body.extend_from_slice(time_text(timestamp).as_bytes());
             // Elasticsearch stores times in milliseconds. This field orders the lines within one.
             let sequence = format!("\",\"event\":{{\"sequence\":{}}}", timestamp % 1_000_000);
             body.extend_from_slice(sequence.as_bytes());
         } else {
-            let part = self.parts.last();
-            body.extend_from_slice(part.map_or(&[][..], |part| part.time.as_bytes()));
             body.push(b'"');
         }
         if line.is_cut {

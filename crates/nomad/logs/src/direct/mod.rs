@@ -17,6 +17,7 @@ mod positions;
 mod shipper;
 mod sink;
 mod tails;
+mod time_text;
 
 pub use config::{DirectConfig, Target};
 pub use positions::Positions;

@@ -75,6 +75,8 @@ struct Tail {
     refusal: Option<Refusal>,
     /// Lines that were sent, but not stored.
     sent: Option<SentLines>,
+    /// The timestamp of each line in the latest batch is later than this by its position.
+    time_at_start: u128,
 }
 
 /// Consecutive lines of a file that keep their timestamps when they are sent again.
@@ -170,6 +172,7 @@ impl LogTails {
                     is_removed: false,
                     refusal: None,
                     sent: None,
+                    time_at_start: 0,
                 };
                 self.tails.insert(path.as_path().into(), tail);
             }
@@ -331,8 +334,9 @@ impl LogTails {
         let sent_bytes = sent.map(|sent| start_bytes + (sent.end - start) as usize);
         let read = read.min(sent_bytes.unwrap_or(read));
         let is_cut = is_cut || self.buffer[read - 1] != b'\n' && !has_final_length;
-        let timestamp = sent.map(|sent| sent.timestamp);
-        batch.begin_part(path.clone(), start, previous.clone(), timestamp);
+        let timestamp = sent.map_or_else(now_nanos, |sent| sent.timestamp);
+        tail.time_at_start = timestamp - u128::from(start);
+        batch.begin_part(path.clone(), previous.clone());
         let mut at = 0;
         while at < read {
             let rest = &self.buffer[at..read];
@@ -351,6 +355,7 @@ impl LogTails {
                 text: &rest[..piece],
                 offset: position_at(at),
                 end: position_at(next),
+                timestamp: tail.time_at_start + u128::from(position_at(at)),
                 is_cut: !is_whole || (is_cut && next == read),
             };
             if !batch.push(&tail.envelope, &line) {
@@ -382,7 +387,7 @@ impl LogTails {
             tail.sent = Some(SentLines {
                 position: tail.position,
                 end: batch.end_of(lines.end - 1),
-                timestamp: part.timestamp_at(tail.position),
+                timestamp: tail.time_at_start + u128::from(tail.position),
             });
         }
         if let Some((path, _)) = &part.previous
