@@ -11,6 +11,7 @@ use thiserror::Error;
 use crate::expression_rules::ExpressionAnalysis;
 use crate::frame_view::EventView;
 use crate::json_text::push_json_string;
+use crate::loops;
 use crate::patterns::{self, Literals};
 use crate::search::{Search, SearchError};
 
@@ -51,9 +52,9 @@ const TYPE_NAMES: [&str; 10] = [
     "uint",
 ];
 
-/// Maximum nesting of loops (`exists`, `all`, `map`, `filter`). Each level multiplies the work by the
-/// size of the payload; two levels would make it quadratic.
-const LOOP_DEPTH_MAX: usize = 1;
+/// Maximum nesting of loops (`exists`, `all`, `map`, `filter`). An inner loop iterates over a part of the outer
+/// loop's item, so each level copies the payload at most twice.
+const LOOP_DEPTH_MAX: usize = 3;
 
 /// Maximum nesting of an expression. Evaluation needs about 4 KiB of stack per level in an
 /// unoptimised build, and a worker thread has 2 MiB.
@@ -149,12 +150,12 @@ pub enum ExpressionError {
     },
     /// A loop iterates over the result of another loop.
     #[error(
-        "the filter loops over the result of another loop: loops may only iterate over a list of the event, so combine both conditions in one loop"
+        "the filter loops over the result of another loop: loops may only iterate over a list or map of the event, so combine both conditions in one loop"
     )]
     ChainedLoops,
     /// An operation inside a loop would cost time proportional to its size on every iteration.
     #[error(
-        "the filter has {what} inside a loop: only the loop's variable, literals, short fields such as Key, comparisons, and `in` with a literal list or a list taken from the variable are allowed there"
+        "the filter has {what} inside a loop: only that loop's variables, literals, short fields such as Key, comparisons, `in` with a literal list, and `in` or a loop over a part of the current item are allowed there; for the values of a map, write map.exists(key, value, condition)"
     )]
     NotAllowedInLoop {
         /// The operation.
@@ -212,8 +213,8 @@ pub enum ExpressionError {
         /// How many it may have.
         limit: usize,
     },
-    /// Nested loops could keep a server busy with one event.
-    #[error("the filter nests {depth} loops: at most {LOOP_DEPTH_MAX} level is allowed")]
+    /// Each level of nested loops copies the items that it iterates over.
+    #[error("the filter nests {depth} loops: at most {LOOP_DEPTH_MAX} levels are allowed")]
     LoopsTooDeep {
         /// How many levels it has.
         depth: usize,
@@ -224,6 +225,7 @@ pub enum ExpressionError {
 static ENVIRONMENT: LazyLock<Arc<Env>> = LazyLock::new(|| {
     let mut environment = Env::stdlib();
     patterns::declare_overloads(&mut environment);
+    loops::declare_overloads(&mut environment);
     Arc::new(environment)
 });
 
@@ -246,8 +248,9 @@ impl Expression {
                 ENVIRONMENT
                     .compile(&source)
                     .map(|program| {
-                        let root = program.expression();
-                        (ExpressionAnalysis::of(root), root.clone())
+                        let mut root = program.expression().clone();
+                        loops::bind_values(&mut root, &ENVIRONMENT);
+                        (ExpressionAnalysis::of(&root), root)
                     })
                     .map_err(|errors| errors.to_string())
             });
@@ -277,6 +280,7 @@ impl Expression {
             return Err(violation);
         }
         let literals = Literals::compile(&mut root)?;
+        loops::lower(&mut root);
         let mut required = Vec::new();
         Ok(Expression {
             text: text.into(),
@@ -431,7 +435,8 @@ fn to_cel(json: serde_json::Value) -> Value {
             Value::List(Arc::new(items.into_iter().map(to_cel).collect()))
         }
         serde_json::Value::Object(fields) => Value::Map(
-            #[allow(clippy::disallowed_types)] // the engine's own type; nothing iterates over it
+            #[allow(clippy::disallowed_types)]
+            // the engine's own type; `loops` sorts where order matters
             fields
                 .into_iter()
                 .map(|(name, value)| (name, to_cel(value)))

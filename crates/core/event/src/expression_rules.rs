@@ -4,8 +4,9 @@
 //! items, and a pattern that comes from the event could be arbitrarily expensive. So an expression is
 //! rejected when it is compiled if its cost could grow faster than the size of the event:
 //!
-//! - a loop iterates over a list of the event, not inside another loop nor over another loop's result;
-//! - the body of a loop uses its variable, literals and short fields of the event, not `Payload`;
+//! - a loop iterates over a list or map of the event, not over another loop's result;
+//! - the body of a loop uses its own variables, literals and short fields of the event, not `Payload`;
+//! - a loop inside another loop iterates over a part of that loop's current item;
 //! - list and map literals contain only short values, and few additions may be of unknown size;
 //! - patterns and searches are literals, compiled once.
 //!
@@ -17,6 +18,7 @@ use cel::IdedExpr;
 use cel::common::ast::{CallExpr, EntryExpr, Expr, IdedEntryExpr, LiteralValue, operators};
 
 use crate::expression::ExpressionError;
+use crate::loops::{self, TWO_VARIABLE_MACROS, root_of};
 
 /// Fields of an event whose length limit is far below that of a payload.
 const SHORT_TEXTS: [&str; 9] = [
@@ -97,6 +99,8 @@ pub(crate) struct ExpressionAnalysis {
 #[derive(Clone, Copy, Debug, Default)]
 struct Position {
     loops: usize,
+    /// How many of the bound variables belong to loops around the innermost one.
+    outer_variables: usize,
     depth: usize,
     /// This is the right operand of `in`, where a list literal is allowed even inside a loop.
     is_right_of_in: bool,
@@ -159,16 +163,21 @@ impl ExpressionAnalysis {
                 if has_loop(&each.iter_range) {
                     self.reject(ExpressionError::ChainedLoops);
                 }
+                if position.loops > 0
+                    && !root_of(&each.iter_range).is_some_and(|root| bound.contains(&root))
+                {
+                    self.reject(ExpressionError::NotAllowedInLoop {
+                        what: "a loop over something else than a part of the current item",
+                    });
+                }
                 self.walk(&each.iter_range, bound, position);
-                self.walk(&each.accu_init, bound, position);
                 self.loop_depth = self.loop_depth.max(position.loops + 1);
                 let outside = bound.len();
-                bound.push(&each.iter_var);
-                bound.extend(each.iter_var2.as_deref());
-                bound.push(&each.accu_var);
+                bound.extend(loops::variables(each));
                 for part in [&each.loop_cond, &each.loop_step, &each.result] {
                     let inside = Position {
                         loops: position.loops + 1,
+                        outer_variables: outside,
                         ..position
                     };
                     self.walk(part, bound, inside);
@@ -180,7 +189,16 @@ impl ExpressionAnalysis {
 
     fn name(&mut self, name: &str, bound: &[&str], position: Position) {
         // The engine's own variables, such as `@result`, begin with `@`.
-        if name.starts_with('@') || bound.contains(&name) {
+        if name.starts_with('@') {
+            return;
+        }
+        if let Some(at) = bound.iter().rposition(|variable| *variable == name) {
+            // Its size is unknown, and the inner loop would read it once per item.
+            if at < position.outer_variables {
+                self.reject(ExpressionError::NotAllowedInLoop {
+                    what: "an item of an outer loop",
+                });
+            }
             return;
         }
         if name == "Payload" || name == "FilterKeys" {
@@ -247,6 +265,13 @@ impl ExpressionAnalysis {
             }
             operators::NOT_STRICTLY_FALSE => {}
             name if OPERATORS.contains(&name) => {}
+            // A macro with the right arguments is not a call.
+            name if MACROS.contains(&name) => {
+                return self.reject(ExpressionError::WrongArguments {
+                    name: name.to_owned(),
+                    usage: macro_usage(name),
+                });
+            }
             name => self.function(name, call, position),
         }
         if let Some(target) = &call.target {
@@ -332,6 +357,17 @@ fn usage(name: &str, member: Option<usize>, global: Option<usize>) -> String {
     ways.join(" or ")
 }
 
+fn macro_usage(name: &str) -> String {
+    match name {
+        "has" => "has(value.field)".to_owned(),
+        "map" => "value.map(item, result)".to_owned(),
+        name if TWO_VARIABLE_MACROS.contains(&name) => {
+            format!("value.{name}(item, condition) or value.{name}(key, value, condition)")
+        }
+        name => format!("value.{name}(item, condition)"),
+    }
+}
+
 fn has_loop(expression: &IdedExpr) -> bool {
     match &expression.expr {
         Expr::Comprehension(_) => true,
@@ -343,16 +379,6 @@ fn has_loop(expression: &IdedExpr) -> bool {
         Expr::List(list) => list.elements.iter().any(has_loop),
         // Their elements are short, which rules out loops.
         Expr::Map(_) | Expr::Struct(_) => false,
-    }
-}
-
-/// The variable that a path such as `a.b[0].c` starts from.
-fn root_of(expression: &IdedExpr) -> Option<&str> {
-    match &expression.expr {
-        Expr::Ident(name) => Some(name),
-        Expr::Select(select) => root_of(&select.operand),
-        Expr::Call(call) if call.func_name == operators::INDEX => root_of(call.args.first()?),
-        _ => None,
     }
 }
 

@@ -25,6 +25,7 @@ mod frame_view;
 mod index;
 mod json_text;
 mod limits;
+mod loops;
 mod namespace_set;
 mod new_event;
 mod patterns;

@@ -388,8 +388,8 @@ fn invalid_expressions_are_rejected() {
     ));
     assert!(Expression::compile("FilterKeys.exists(a, a == Key)").is_ok());
     assert!(matches!(
-        Expression::compile("FilterKeys.exists(a, FilterKeys.all(b, a == b))"),
-        Err(ExpressionError::LoopsTooDeep { depth: 2 })
+        Expression::compile("Payload.exists(a, a.all(b, b.all(c, c.all(d, d == 1))))"),
+        Err(ExpressionError::LoopsTooDeep { depth: 4 })
     ));
     let long = format!("Topic == '{}'", "x".repeat(2_048));
     assert!(matches!(
@@ -502,6 +502,182 @@ fn g9_filters_with_superlinear_cost_are_rejected() {
             .unwrap()
             .matches(&view.events()[0])
     );
+}
+
+/// Whether a filter matches an event with this payload.
+fn matches_payload(filter: &str, payload: &Value) -> bool {
+    let json = json!({ "Topic": "T", "Type": "A", "Key": "web", "Payload": payload }).to_string();
+    let line = line(1, &[event(&json)]);
+    let view = FrameView::parse(&line).unwrap();
+    let expression =
+        Expression::compile(filter).unwrap_or_else(|error| panic!("{filter}: {error}"));
+    expression.matches(&view.events()[0])
+}
+
+#[test]
+fn loops_read_the_values_of_a_map() {
+    let killed = json!({ "Type": "Terminated", "Details": { "oom_killed": "true" } });
+    let started = json!({ "Type": "Started", "Details": {} });
+    let payload = json!({ "none": null, "list": [1, 0], "tasks": {
+        "web": { "Failed": true, "Events": [started, killed] },
+        "proxy": { "Failed": false, "Events": [started] },
+        "init": { "Failed": false, "Events": null },
+    } });
+    for (filter, expected) in [
+        ("T.exists(t, T[t].Failed)", true),
+        ("T.all(t, T[t].Failed)", false),
+        ("T.exists(t, T[t].Failed && t == 'proxy')", false),
+        ("T.exists(name, task, task.Failed && name == Key)", true),
+        (
+            "T.exists(name, task, T[name].Failed == !task.Failed)",
+            false,
+        ),
+        ("T.all(name, task, has(task.Events))", true),
+        ("T.exists_one(name, task, task.Failed)", true),
+        ("T.exists_one(name, task, !task.Failed)", false),
+        (
+            "T.exists(t, T[t].Events.exists(e, e.Details.oom_killed == 'true'))",
+            true,
+        ),
+        (
+            "T.exists(t, T[t].Events.exists(e, e.Details.oom_killed == 'no'))",
+            false,
+        ),
+        (
+            "T.exists(t, s, s.Events.exists(e, e.Details.exists(k, e.Details[k] == 'true')))",
+            true,
+        ),
+        (
+            "T.exists(t, s, size(s.Events.filter(e, e.Type != '')) == 2)",
+            true,
+        ),
+        // Inner variables hide outer ones of the same name.
+        (
+            "T.exists(t, s, s.Events.exists(t, s, t == 1 && s.Type == 'Terminated') && t == 'web')",
+            true,
+        ),
+        (
+            "T.exists(t, T[t].Events.exists(t, t.Type == 'Terminated'))",
+            true,
+        ),
+        (
+            "Payload['tasks'].exists(t, Payload['tasks'][t].Failed)",
+            true,
+        ),
+        ("T.filter(t, !T[t].Failed) == ['init', 'proxy']", true),
+        ("T.map(t, T[t].Failed) == [false, false, true]", true),
+        ("T.map(t, t) == ['init', 'proxy', 'web']", true),
+        ("Payload.list.exists(at, item, at == 1 && item == 0)", true),
+        // Items of a list as its indexes could read one large item again and again.
+        ("Payload.list.exists(item, Payload.list[item] == 0)", false),
+        ("Payload.none.all(key, value, true)", false),
+    ] {
+        let filter = filter
+            .replace("T.", "Payload.tasks.")
+            .replace("T[", "Payload.tasks[");
+        assert_eq!(matches_payload(&filter, &payload), expected, "{filter}");
+    }
+}
+
+#[test]
+fn g9_loops_that_read_more_than_their_item_are_rejected() {
+    for (filter, part) in [
+        (
+            "Payload.a.exists(k, Payload.b[k] == 1)",
+            "Payload inside a loop",
+        ),
+        (
+            "Payload.a.exists(k, Payload.a[Key] == k)",
+            "Payload inside a loop",
+        ),
+        (
+            "Payload.a.exists(k, v, Payload.a[v] == 1)",
+            "Payload inside a loop",
+        ),
+        (
+            "Payload.a.exists(k, Payload.a[k].all(k, Payload.a[k] == 1))",
+            "Payload inside a loop",
+        ),
+        (
+            "Payload.a.exists(k, Payload.a[k].all(x, Payload.a[k] == x))",
+            "an item of an outer loop",
+        ),
+        (
+            "Payload.a.exists(k, v, v.all(x, x in v))",
+            "an item of an outer loop",
+        ),
+        (
+            "Payload.a.exists(k, v, v.all(x, x == k))",
+            "an item of an outer loop",
+        ),
+        (
+            "Payload.a.exists(k, v, v.all(x, v.all(y, true)))",
+            "an item of an outer loop",
+        ),
+        (
+            "Payload.a.exists(k, v, Payload.a.all(x, true))",
+            "a loop over something else",
+        ),
+        (
+            "FilterKeys.exists(a, FilterKeys.all(b, a == b))",
+            "a loop over something else",
+        ),
+        (
+            "Payload.a.exists(k, v, v.map(x, x).all(x, true))",
+            "the result of another loop",
+        ),
+        (
+            "Payload.a.exists(k, Payload.a[k] + k == 'a')",
+            "an addition",
+        ),
+        (
+            "Payload.a.exists(k, k, true)",
+            "value.exists(key, value, condition)",
+        ),
+        (
+            "Payload.a.filter(k, v, true) == []",
+            "write value.filter(item, condition)",
+        ),
+    ] {
+        let error = Expression::compile(filter).expect_err(filter).to_string();
+        assert!(error.contains(part), "{filter}: {error}");
+    }
+}
+
+#[test]
+fn g9_loops_over_values_stop_at_the_cost_limit() {
+    // Each value costs 102 reads: 1 for `Payload`, 5 for the loop, and 96 for the operators and operands of the
+    // condition. So 4,000,000 reads allow 39,215 values.
+    let condition = format!("true || 0 in [{}]", ["0"; 91].join(","));
+    for filter in [
+        format!("Payload.all(key, value, {condition})"),
+        format!(
+            "Payload.all(key, {})",
+            condition.replacen("0 in", "Payload[key] in", 1)
+        ),
+    ] {
+        for (values, expected) in [(39_215, true), (39_216, false)] {
+            let payload = json!({ "a": vec![0; values] });
+            assert_eq!(matches_payload(&filter, &payload), expected, "{values}");
+        }
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(32))]
+
+    #[test]
+    fn nested_loops_agree_with_loops_in_rust(
+        tasks in prop::collection::btree_map("[a-c]{1,2}", prop::collection::vec(0..3_u8, 0..4), 0..5)
+    ) {
+        let with_one = tasks.values().filter(|codes| codes.contains(&1)).count();
+        let payload = json!(tasks);
+        for (name, expected) in [("exists", with_one > 0), ("all", with_one == tasks.len()), ("exists_one", with_one == 1)] {
+            for arguments in ["t, Payload[t].exists(c, c == 1)", "t, codes, codes.exists(at, c, c == 1)"] {
+                prop_assert_eq!(matches_payload(&format!("Payload.{name}({arguments})"), &payload), expected);
+            }
+        }
+    }
 }
 
 #[test]
