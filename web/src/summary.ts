@@ -6,6 +6,7 @@ import { ExactNumber } from "./exact";
 // The same as `crates/core/event/src/summary.rs`, which describes the rules. `summary.test.ts` compares the results.
 
 const TEXT_CHARS_MAX = 200;
+const MESSAGE_END_CHARS = 150;
 const ITEMS_MAX = 12;
 const SHORT_ID_CHARS = 8;
 const NO_KEY = "(none)";
@@ -35,9 +36,12 @@ export interface Summary {
 }
 
 interface Selected {
-  if?: string;
   each?: string;
-  text: string;
+  with?: string;
+  if?: string;
+  unless?: string;
+  text?: string;
+  first?: Part[];
 }
 
 type Part = string | Selected;
@@ -103,17 +107,30 @@ function apply(rule: Rule, event: Facts): Summary | undefined {
 /** The complete texts of a part: several for `each`, otherwise one or none. */
 function partsOf(scope: Scope, part: Part): string[] {
   if (typeof part === "string") part = { text: part };
-  const { if: condition, each, text } = part;
-  const scopes = each === undefined ? [scope] : itemsOf(scope, each);
+  let scopes = [scope];
+  if (part.each !== undefined) scopes = itemsOf(scope, part.each);
+  else if (part.with !== undefined) {
+    const object = find(scope.object, part.with);
+    scopes = object === undefined ? [] : [{ ...scope, object }];
+  }
   const texts: string[] = [];
   for (const scope of scopes) {
-    if (condition !== undefined && !isSet(condition === "@Value" ? scope.object : find(scope.object, condition)))
-      continue;
-    const filled = fill(scope, text);
+    if (part.if !== undefined && !holds(scope, part.if)) continue;
+    if (part.unless !== undefined && holds(scope, part.unless)) continue;
+    let filled = part.text === undefined ? undefined : fill(scope, part.text);
+    for (const alternative of part.first ?? []) filled ??= partsOf(scope, alternative)[0];
     if (filled !== undefined) texts.push(filled);
     if (texts.length === ITEMS_MAX) break;
   }
   return texts;
+}
+
+function holds(scope: Scope, condition: string): boolean {
+  return condition.split(" or ").some((path) => {
+    const value = path === "@Value" ? scope.object : find(scope.object, path);
+    // A comparison also holds for 0.
+    return path.includes("=") ? value !== undefined : isSet(value);
+  });
 }
 
 /** The items in a field, except one that only repeats the event's key. */
@@ -145,12 +162,24 @@ function fieldText(scope: Scope, name: string): string {
   else if (path === "@Node") text = scope.node;
   else if (path === "@Action") text = scope.action;
   else if (path === "@Name") text = scope.item ?? "";
-  else text = textOf(path === "@Value" ? scope.object : find(scope.object, path));
+  else if (form === "names") {
+    const value = find(scope.object, path);
+    text = isObject(value) ? textOf(Object.keys(value).sort()) : "";
+  } else text = textOf(path === "@Value" ? scope.object : find(scope.object, path));
+  if (form === "message") return messageOf(text);
   if (form === "short") text = [...text].slice(0, SHORT_ID_CHARS).join("");
   if (form === "sentence") text = text.split(". ")[0]!.replace(/\.+$/, "");
   if (text.length <= TEXT_CHARS_MAX) return text;
   const chars = [...text];
   return chars.length > TEXT_CHARS_MAX ? `${chars.slice(0, TEXT_CHARS_MAX).join("")}…` : text;
+}
+
+/** The form `message` of a text. */
+function messageOf(text: string): string {
+  const words = text.split(/[ \t\n\f\r]/).filter((word) => word !== "");
+  const chars = [...words.join(" ").replace(/(:\/\/)(?:[^/ "]*@)?([^? "]*)(?:\?[^ "]*)?/g, "$1$2")];
+  if (chars.length > 2 * MESSAGE_END_CHARS) chars.splice(MESSAGE_END_CHARS, chars.length - 2 * MESSAGE_END_CHARS, "…");
+  return chars.join("");
 }
 
 function isObject(value: unknown): value is Record<string, unknown> {
@@ -172,7 +201,9 @@ function sorted(value: Record<string, unknown>): [string, unknown][] {
 function find(value: unknown, path: string): unknown {
   for (const part of path.split(".")) {
     const [name, wanted] = part.split("=") as [string, string?];
-    const isWanted = (value: unknown) => value !== undefined && (wanted === undefined || value === wanted);
+    const isWanted = (value: unknown) =>
+      value !== undefined &&
+      (wanted === undefined || (typeof value !== "object" && wanted.split(",").includes(String(value))));
     if (!Array.isArray(value)) {
       const inner = field(value, name);
       value = isWanted(inner) ? inner : undefined;

@@ -10,17 +10,32 @@
 //! | `details` | further parts: all that are complete |
 //! | `node` | the node that the event is about |
 //!
-//! `{A.B}` stands for the field `B` of the field `A`. A text is complete if all of its fields exist and are not empty. In
-//! lists, `last` is the last item, and `A=x` the last item whose field `A` is `x`. `@Key` is the event's key, `@Node` its
-//! sender, and `@Action` what happened according to its type. `|short` keeps the beginning of an ID, `|sentence` the first sentence.
+//! `{A.B}` stands for the field `B` of the field `A`. A text is complete if all of its fields exist and are not empty.
+//! `A=x,y` is the field `A` if it is `x` or `y`. In lists, it is the last item with such a field, and `last` is the last
+//! item. `@Key` is the event's key, `@Node` its sender, and `@Action` what happened according to its type.
 //!
-//! Instead of a text, there can be an object. Its `text` applies only `if` a field is neither empty nor 0 nor `false`, or
-//! to `each` item in a field. There, fields are those of the item, and `@Name` and `@Value` its name and value.
+//! | form | result |
+//! | --- | --- |
+//! | `{A\|short}` | the beginning of an ID |
+//! | `{A\|sentence}` | the first sentence |
+//! | `{A\|names}` | the names of an object's fields |
+//! | `{A\|message}` | an error message on one line, without credentials and queries in URLs; a long one loses its middle |
+//!
+//! Instead of a text, there can be an object:
+//!
+//! | field | meaning |
+//! | --- | --- |
+//! | `each` | repeats the part for each item in a field. Fields are then those of the item, and `@Name` and `@Value` its name and value |
+//! | `with` | fields are those of the object in this field |
+//! | `if`, `unless` | the part needs, or must not have, a field that is neither empty nor 0 nor `false`. `A or B` names several |
+//! | `text` | the text |
+//! | `first` | instead of `text`, alternative parts: the first that is complete |
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::LazyLock;
 
+use regex::Regex;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -28,6 +43,8 @@ use crate::{Event, EventView};
 
 /// Longest text of a field, in characters. The rest is cut.
 const TEXT_CHARS_MAX: usize = 200;
+/// Characters that remain of the beginning, and of the end, of a long error message. The cause is usually at the end.
+const MESSAGE_END_CHARS: usize = 150;
 /// Maximum number of items of an object or a list that are shown.
 const ITEMS_MAX: usize = 12;
 /// Length of the beginning of an ID, as Nomad's command shows it.
@@ -51,6 +68,11 @@ const ACTIONS: [(&str, &str); 9] = [
 
 static RULES: LazyLock<BTreeMap<String, Rule>> = LazyLock::new(|| {
     serde_json::from_str(include_str!("summary_rules.json")).expect("a test parses the rules")
+});
+
+/// A URL, whose groups are the parts without credentials and query. Nomad quotes the URLs of failed downloads.
+static URL: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r#"(://)(?:[^/ "]*@)?([^? "]*)(?:\?[^ "]*)?"#).expect("a test uses the pattern")
 });
 
 /// A readable sentence about an event. It is text for people, without a fixed form.
@@ -79,12 +101,20 @@ struct Rule {
 #[serde(untagged)]
 enum Part {
     Text(String),
-    Selected {
-        #[serde(rename = "if")]
-        condition: Option<String>,
-        each: Option<String>,
-        text: String,
-    },
+    Selected(Selected),
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Selected {
+    each: Option<String>,
+    with: Option<String>,
+    #[serde(rename = "if")]
+    condition: Option<String>,
+    unless: Option<String>,
+    text: Option<String>,
+    #[serde(default)]
+    first: Vec<Part>,
 }
 
 /// The fields of an event that a summary needs.
@@ -186,14 +216,24 @@ pub(crate) fn markers_of_word(word: &str) -> Vec<String> {
     markers
 }
 
+impl Part {
+    /// All texts that it can use.
+    fn texts(&self) -> Vec<&str> {
+        match self {
+            Part::Text(text) => vec![text],
+            Part::Selected(part) => {
+                let alternatives = part.first.iter().flat_map(Part::texts);
+                alternatives.chain(part.text.as_deref()).collect()
+            }
+        }
+    }
+}
+
 impl Rule {
     /// The words that its sentences have in addition to those of the event, in lower case.
     fn words(&self) -> String {
         let parts = self.title.iter().chain(&self.details);
-        let texts = parts.flat_map(|part| {
-            let (Part::Text(text) | Part::Selected { text, .. }) = part;
-            text.split('{')
-        });
+        let texts = parts.flat_map(Part::texts).flat_map(|text| text.split('{'));
         let words = texts.map(|text| text.split_once('}').map_or(text, |(_, behind)| behind));
         words.collect::<Vec<_>>().join("\n").to_lowercase()
     }
@@ -226,7 +266,7 @@ impl Rule {
                     let subject = text.split(": ").next()?;
                     Some(format!("{}: deleted", scope.fill(subject)?))
                 }
-                (Part::Selected { .. }, true) => None,
+                (Part::Selected(_), true) => None,
                 (part, false) => scope.parts(part).into_iter().next(),
             })?;
         let node = self.node.as_ref().and_then(|text| scope.fill(text));
@@ -247,26 +287,40 @@ impl Rule {
 impl<'a> Scope<'a> {
     /// The complete texts of a part: several for `each`, otherwise one or none.
     fn parts(self, part: &Part) -> Vec<String> {
-        let (condition, each, text) = match part {
+        let part = match part {
             Part::Text(text) => return self.fill(text).into_iter().collect(),
-            Part::Selected {
-                condition,
-                each,
-                text,
-            } => (condition, each, text),
+            Part::Selected(part) => part,
         };
-        let scopes = match each {
-            Some(path) => self.items(path),
-            None => vec![self],
+        let scopes = match (&part.each, &part.with) {
+            (Some(path), _) => self.items(path),
+            (None, Some(path)) => {
+                let object = find(self.object, path);
+                Vec::from_iter(object.map(|object| Scope { object, ..self }))
+            }
+            (None, None) => vec![self],
         };
-        let holds = |scope: &Scope<'_>| match condition.as_deref() {
-            Some("@Value") => is_set(scope.object),
-            Some(path) => find(scope.object, path).is_some_and(is_set),
-            None => true,
-        };
-        let scopes = scopes.into_iter().filter(holds);
-        let texts = scopes.filter_map(|scope| scope.fill(text));
+        let scopes = scopes.into_iter().filter(|scope| {
+            let holds = |condition: &str| scope.holds(condition);
+            part.condition.as_deref().is_none_or(holds)
+                && !part.unless.as_deref().is_some_and(holds)
+        });
+        let texts = scopes.filter_map(|scope| match &part.text {
+            Some(text) => scope.fill(text),
+            None => part
+                .first
+                .iter()
+                .find_map(|it| scope.parts(it).into_iter().next()),
+        });
         texts.take(ITEMS_MAX).collect()
+    }
+
+    fn holds(self, condition: &str) -> bool {
+        condition.split(" or ").any(|path| match path {
+            "@Value" => is_set(self.object),
+            // A comparison also holds for 0.
+            path if path.contains('=') => find(self.object, path).is_some(),
+            path => find(self.object, path).is_some_and(is_set),
+        })
     }
 
     /// The items in a field, except one that only repeats the event's key.
@@ -306,10 +360,15 @@ impl<'a> Scope<'a> {
             "@Action" => self.action.to_owned(),
             "@Name" => self.item?.to_owned(),
             "@Value" => text_of(self.object),
+            path if form == "names" => {
+                let names = find(self.object, path)?.as_object()?.keys();
+                text_of(&names.take(ITEMS_MAX).map(String::as_str).collect())
+            }
             path => text_of(find(self.object, path)?),
         };
         let text = match form {
             "short" => text.chars().take(SHORT_ID_CHARS).collect(),
+            "message" => return Some(message_of(&text)).filter(|text| !text.is_empty()),
             "sentence" => {
                 let first = text.split(". ").next()?;
                 first.trim_end_matches('.').to_owned()
@@ -323,11 +382,29 @@ impl<'a> Scope<'a> {
     }
 }
 
+/// The form `message` of a text.
+fn message_of(text: &str) -> String {
+    let line = text.split_ascii_whitespace().collect::<Vec<_>>().join(" ");
+    let line = URL.replace_all(&line, "$1$2");
+    let count = line.chars().count();
+    if count <= 2 * MESSAGE_END_CHARS {
+        return line.into_owned();
+    }
+    let beginning = line.chars().take(MESSAGE_END_CHARS);
+    let end = line.chars().skip(count - MESSAGE_END_CHARS);
+    beginning.chain(['…']).chain(end).collect()
+}
+
 /// The value at a path.
 fn find<'a>(value: &'a Value, path: &str) -> Option<&'a Value> {
     path.split('.').try_fold(value, |value, part| {
         let (name, wanted) = part.split_once('=').unwrap_or((part, ""));
-        let is_wanted = |value: &&Value| wanted.is_empty() || **value == *wanted;
+        let is_wanted = |value: &&Value| match value {
+            _ if wanted.is_empty() => true,
+            Value::String(text) => wanted.split(',').any(|it| it == text),
+            Value::Bool(_) | Value::Number(_) => text_of(value) == wanted,
+            _ => false,
+        };
         match value {
             Value::Array(items) if name == "last" => items.last(),
             Value::Array(items) => {

@@ -52,11 +52,16 @@ impl Markup {
     /// Escapes a text of an event so that it appears as it is: without mentions, hidden links or formatting. Puts it on
     /// one line, and limits its length.
     pub fn escaped(self, text: &str) -> String {
-        let mut escaped = String::with_capacity(text.len().min(TEXT_CHARS_MAX));
+        self.escaped_up_to(text, TEXT_CHARS_MAX)
+    }
+
+    /// Like [`escaped`](Markup::escaped), with another limit.
+    pub fn escaped_up_to(self, text: &str, chars_max: usize) -> String {
+        let mut escaped = String::with_capacity(text.len().min(chars_max));
         let mut before = ' ';
         let mut is_url = false;
         for (number, (at, c)) in text.char_indices().enumerate() {
-            if number == TEXT_CHARS_MAX {
+            if number == chars_max {
                 escaped.push('…');
                 break;
             }

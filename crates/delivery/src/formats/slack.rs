@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use bytes::Bytes;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
-use tidings_event::EventView;
+use tidings_event::{DEFAULT_NAMESPACE, EventView};
 use tidings_gluster::GlusterEvent;
 
 use super::encoder::{EncodeOutcome, Encoder};
@@ -18,6 +18,10 @@ pub(super) const OPTIONS: &[&str] = &[CHANNEL, MARKUP];
 
 /// Limit of payload fields in a message.
 const FIELDS_MAX: usize = 12;
+/// Longest detail of a sentence, in characters: enough for the name of a task and its error message.
+const DETAIL_CHARS_MAX: usize = 400;
+/// Limit of all details of a sentence. Mattermost splits messages after 16,383 characters.
+const DETAILS_BYTES_MAX: usize = 12_000;
 
 /// Encodes events as chat messages.
 pub(super) struct ChatEncoder {
@@ -53,9 +57,17 @@ impl Encoder for ChatEncoder {
 
 fn text(event: &EventView<'_>, markup: Markup) -> String {
     let escaped = |text: &str| markup.escaped(text);
+    let namespace = namespace_of(event).map(|name| format!("namespace {}", escaped(&name)));
     if let Some(summary) = event.summary() {
         let title = markup.bold(&escaped(&summary.title));
-        let details: Vec<String> = summary.details.iter().map(|it| escaped(it)).collect();
+        let mut bytes = 0;
+        let details = summary.details.iter();
+        let details = details.map(|it| markup.escaped_up_to(it, DETAIL_CHARS_MAX));
+        let details = details.take_while(|detail| {
+            bytes += detail.len();
+            bytes <= DETAILS_BYTES_MAX
+        });
+        let details: Vec<String> = details.chain(namespace).collect();
         let text = format!("{title}\n{}", details.join(" · "));
         return text.trim_end().to_owned();
     }
@@ -72,12 +84,22 @@ fn text(event: &EventView<'_>, markup: Markup) -> String {
     if !event.node().is_empty() {
         let _ = write!(text, ", {}", escaped(&event.node()));
     }
+    if let Some(namespace) = namespace {
+        let _ = write!(text, ", {namespace}");
+    }
     text.push(')');
     let fields = gluster_fields(event, markup).unwrap_or_else(|| fields(&payload, markup));
     if !fields.is_empty() {
         let _ = write!(text, "\n{fields}");
     }
     text
+}
+
+/// The namespace that a message names. Outside of Nomad, `default` means that the publisher uses no namespaces.
+fn namespace_of(event: &EventView<'_>) -> Option<String> {
+    let namespace = event.namespace();
+    let is_implied = namespace == DEFAULT_NAMESPACE && event.source() != "nomad";
+    (!namespace.is_empty() && !is_implied).then(|| namespace.into_owned())
 }
 
 /// Lists the attributes of a GlusterFS event.
@@ -149,6 +171,29 @@ mod tests {
             message(event),
             "**Allocation web.app[0]\u{200b}: running**\nTasks are running · on n1"
         );
+    }
+
+    #[test]
+    fn message_names_namespace_job_version_and_cause() {
+        let deployment = json!({ "JobID": "web", "JobVersion": 7, "Status": "failed" });
+        let event = json!({ "Topic": "Deployment", "Type": "DeploymentStatusUpdate", "Key": "9f",
+            "Namespace": "shop", "Payload": { "Deployment": deployment } });
+        assert_eq!(
+            message(event),
+            "**Deployment of web: failed**\njob version 7 · namespace shop"
+        );
+        let event = json!({ "Topic": "T", "Type": "A", "Key": "k", "Namespace": "shop" });
+        assert_eq!(message(event), "**A** k (T, n1, namespace shop)");
+
+        let cause = format!("{}: not found", "&".repeat(1_000));
+        let events = json!([{ "Type": "Driver Failure", "DisplayMessage": cause }]);
+        let task = json!({ "Failed": true, "Events": events });
+        let tasks: Map<String, Value> = (0..20).map(|n| (n.to_string(), task.clone())).collect();
+        let allocation = json!({ "Name": "web", "ClientStatus": "failed", "TaskStates": tasks });
+        let text = message(json!({ "Topic": "Allocation", "Type": "AllocationUpdated",
+            "Namespace": "shop", "Payload": { "Allocation": allocation } }));
+        assert!(text.ends_with(": not found · namespace shop"), "{text}");
+        assert!(text.len() < 16_383);
     }
 
     #[test]
