@@ -28,6 +28,8 @@ pub(super) struct ChatEncoder {
     markup: Markup,
     /// Slack's API needs it; the URL of an incoming webhook implies it.
     channel: Option<String>,
+    /// Whether the webhook's filter mentions deletions, and thus decides about Nomad's garbage collection.
+    selects_deletions: bool,
 }
 
 impl ChatEncoder {
@@ -36,12 +38,20 @@ impl ChatEncoder {
     pub fn new(webhook: &Webhook) -> Result<ChatEncoder, String> {
         let markup = Markup::of(webhook)?;
         let channel = webhook.options.get(CHANNEL).cloned();
-        Ok(ChatEncoder { markup, channel })
+        let filter = webhook.filter.as_deref().unwrap_or_default();
+        Ok(ChatEncoder {
+            markup,
+            channel,
+            selects_deletions: filter.contains("Deleted"),
+        })
     }
 }
 
 impl Encoder for ChatEncoder {
     fn event(&self, event: &EventView<'_>, _line: &Bytes) -> EncodeOutcome {
+        if !self.selects_deletions && is_garbage_collection(event) {
+            return EncodeOutcome::Skipped;
+        }
         // Without previews: the chat service must not fetch URLs from events.
         let mut message = json!({ "text": text(event, self.markup), "unfurl_links": false, "unfurl_media": false });
         if let Some(channel) = &self.channel {
@@ -53,6 +63,16 @@ impl Encoder for ChatEncoder {
     fn content_type(&self, batch: bool) -> Option<&str> {
         (!batch).then_some("application/json")
     }
+}
+
+/// Whether Nomad has discarded the record of something that ended long ago. A message would repeat its outcome as news.
+fn is_garbage_collection(event: &EventView<'_>) -> bool {
+    let types = [
+        "DeploymentDeleted",
+        "EvaluationDeleted",
+        "AllocationDeleted",
+    ];
+    event.source() == "nomad" && types.contains(&&*event.type_())
 }
 
 fn text(event: &EventView<'_>, markup: Markup) -> String {

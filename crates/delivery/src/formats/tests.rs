@@ -106,3 +106,18 @@ fn conflicting_settings_are_rejected() {
         assert!(webhook(change.clone()).is_err(), "{change}");
     }
 }
+
+#[test]
+fn chat_omits_nomad_garbage_collection_unless_the_filter_selects_it() {
+    let is_posted = |change: Value, event_type: &str, source: &str| {
+        let event = json!({ "Topic": "Deployment", "Type": event_type, "Source": source });
+        matches!(encode(change, event), EncodeOutcome::Encoded(_))
+    };
+    let chat = || json!({ "Format": "slack" });
+    assert!(!is_posted(chat(), "DeploymentDeleted", "nomad"));
+    assert!(is_posted(chat(), "DeploymentStatusUpdate", "nomad"));
+    assert!(is_posted(chat(), "DeploymentDeleted", "other"));
+    let selecting = json!({ "Format": "slack", "Filter": "Type == 'DeploymentDeleted'" });
+    assert!(is_posted(selecting, "DeploymentDeleted", "nomad"));
+    assert!(is_posted(json!({}), "DeploymentDeleted", "nomad"));
+}
