@@ -1,5 +1,8 @@
 //! Events that tidings records from a real Nomad.
 
+#[path = "nomad_cluster/gaps.rs"]
+mod gaps;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 

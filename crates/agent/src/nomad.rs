@@ -186,7 +186,7 @@ static METRICS: &[Metric] = &[
         name: "tidings_nomad_streams",
         help: "Open event streams from Nomad.",
         is_counter: false,
-        of: |it| u64::from(!it.address.is_empty()),
+        of: |it| it.streams,
     },
     Metric {
         name: "tidings_nomad_recorded_total",
@@ -225,6 +225,18 @@ static METRICS: &[Metric] = &[
         of: |it| it.comparisons,
     },
     Metric {
+        name: "tidings_nomad_gaps_total",
+        help: "Periods in which events of Nomad may have been missed. Each has an event GapDetected.",
+        is_counter: true,
+        of: |it| it.gaps,
+    },
+    Metric {
+        name: "tidings_nomad_problem",
+        help: "Whether changes of Nomad do not reach the timeline, or only some. `tidings status` shows why.",
+        is_counter: false,
+        of: |it| u64::from(!it.problem.is_empty()),
+    },
+    Metric {
         name: "tidings_nomad_streams_ended_total",
         help: "Event streams from Nomad that ended or could not be opened.",
         is_counter: true,
@@ -247,6 +259,9 @@ fn section(cluster: &FollowedCluster) -> Value {
         "TooLarge": now.too_large,
         "Unlisted": (!now.unlisted_topics.is_empty()).then_some(&now.unlisted_topics),
         "UnlistedNamespaces": (!now.hidden_namespaces.is_empty()).then_some(&now.hidden_namespaces),
+        "Unstreamed": (!now.unstreamed.is_empty()).then_some(&now.unstreamed),
+        "StreamedNamespaces": (!now.separate_namespaces.is_empty()).then_some(&now.separate_namespaces),
+        "Gaps": now.gaps,
         "Comparisons": now.comparisons,
         "StreamsEnded": now.streams_ended,
         "Problem": (!now.problem.is_empty()).then_some(&now.problem),

@@ -57,6 +57,11 @@ pub enum Error {
         "the event stream ended without a message: the token may not read the requested topics, or the event broker is disabled"
     )]
     EmptyStream,
+    /// The event stream has no first line in time. Nomad rejects requests this way since 1.11.2.
+    #[error(
+        "the event stream has sent nothing: the token may not read the requested topics, the event broker is disabled, or a proxy buffers the response"
+    )]
+    SilentStream,
     /// Nomad sent an error message instead of an event, and ended the stream.
     #[error("Nomad ended the event stream: {0}")]
     StreamError(String),
@@ -87,7 +92,19 @@ impl Error {
             | Error::Truncated => true,
             // Such as "No cluster leader", or 502 from a proxy. All agents usually have the same version.
             Error::Status { status, .. } => {
-                !self.is_unsupported() && (*status >= 500 || *status == 429)
+                !self.is_unsupported() && !self.is_refusal() && (*status >= 500 || *status == 429)
+            }
+            _ => false,
+        }
+    }
+
+    /// Whether Nomad has rejected the request as it does if the token lacks a permission.
+    pub fn is_refusal(&self) -> bool {
+        match self {
+            Error::EmptyStream | Error::SilentStream => true,
+            // Older versions reject an event stream with status 500.
+            Error::Status { status, message } => {
+                *status == 403 || message.contains("Permission denied")
             }
             _ => false,
         }

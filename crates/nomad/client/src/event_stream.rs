@@ -1,6 +1,7 @@
 use std::time::Duration;
 
 use hyper::body::Incoming;
+use tokio::time::timeout;
 
 use crate::client::next_chunk;
 use crate::lines::{Line, Lines};
@@ -8,6 +9,9 @@ use crate::{Client, Error, Frame, LINE_BYTES_MAX};
 
 /// How long a stream may be idle. Nomad sends a heartbeat every 30 s.
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
+
+/// Time limit for the first line, which Nomad sends immediately after the status.
+const FIRST_LINE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The requested events.
 #[derive(Clone, Debug, Default)]
@@ -44,6 +48,8 @@ pub struct EventStream {
     lines: Lines,
     address: String,
     has_received: bool,
+    /// The first message, if it was read in advance.
+    first: Option<Message>,
 }
 
 impl Client {
@@ -71,7 +77,19 @@ impl Client {
             lines: Lines::new(LINE_BYTES_MAX),
             address,
             has_received: false,
+            first: None,
         })
+    }
+
+    /// Opens the event stream, and waits for its first line: only that shows that Nomad has accepted the request.
+    ///
+    /// # Errors
+    /// Like [`Client::events`] and [`EventStream::next`], and [`Error::SilentStream`] if no line arrives in time.
+    pub async fn accepted_events(&self, query: &EventQuery) -> Result<EventStream, Error> {
+        let mut stream = self.events(query).await?;
+        let first = timeout(FIRST_LINE_TIMEOUT, stream.next()).await;
+        stream.first = first.map_err(|_| Error::SilentStream)??;
+        Ok(stream)
     }
 }
 
@@ -89,6 +107,9 @@ impl EventStream {
     /// [`Error::EmptyStream`] if the stream ended without a message, [`Error::StreamError`] if Nomad sent a reason,
     /// and others if the connection failed. All of them end the stream.
     pub async fn next(&mut self) -> Result<Option<Message>, Error> {
+        if let Some(first) = self.first.take() {
+            return Ok(Some(first));
+        }
         loop {
             if let Some(line) = self.lines.next() {
                 self.has_received = true;

@@ -3,12 +3,13 @@
 //! ```text
 //!            ┌─ list, list_each   lists, at once or object by object; also as blocking queries
 //!   Client ──┼─ events            event stream: frames and heartbeats
+//!            ├─ namespaces        the namespaces, and their changes
 //!            └─ node_id           ID of the agent's node
 //! ```
 //!
 //! It supports all versions since 1.0. They differ in the event stream: up to 1.11.1 it is chunked, and Nomad rejects a
-//! request with an HTTP status. Since 1.11.2 the status is always 200, and Nomad rejects a request by ending the stream
-//! before its first line ([`Error::EmptyStream`]).
+//! request with an HTTP status. Since 1.11.2 the status is always 200, and Nomad rejects a request by sending no line;
+//! it may close the connection only minutes later ([`Client::accepted_events`]).
 //!
 //! The client tries each agent once. It does not reopen an event stream or store the position in it; the caller does.
 //! An [`Event`] keeps its original JSON, including unknown fields.
@@ -23,6 +24,7 @@ mod error;
 mod event_stream;
 mod frame;
 mod lines;
+mod namespaces;
 mod retry_delay;
 mod tls;
 
@@ -34,4 +36,5 @@ pub use error::Error;
 pub use event_stream::{EventQuery, EventStream, IDLE_TIMEOUT, Message};
 pub use frame::{Event, Frame};
 pub use lines::LINE_BYTES_MAX;
+pub use namespaces::Namespaces;
 pub use retry_delay::RetryDelay;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::value::RawValue;
-use tidings_event::{FrameView, NamespaceSet, NewEvent};
+use tidings_event::{FrameView, Index, NamespaceSet, NewEvent, Timestamp};
 use tidings_nomad_client::Event;
 use tidings_timeline::{Entry, StateView};
 
-use crate::cursor::StreamPosition;
+use crate::cursor::EventPosition;
 use crate::{ObjectKind, Scope};
 
 /// The `Source` of events from Nomad.
@@ -22,11 +22,14 @@ const RECONCILED: &str = "\"Reconciled\":true";
 /// Third field, if the object was deleted without an event from Nomad.
 const DELETED: &str = "\"Deleted\":true";
 
+/// Topic, namespace on the timeline and key of an object.
+pub(crate) type ObjectName = (String, String, String);
+
 /// A change of an object in Nomad that belongs on the timeline.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Change {
     /// Position in the event stream. `None` if a comparison found the change.
-    pub position: Option<StreamPosition>,
+    pub position: Option<EventPosition>,
     /// Raft index in Nomad.
     pub index: u64,
     pub topic: String,
@@ -35,6 +38,8 @@ pub(crate) struct Change {
     pub namespace: String,
     pub filter_keys: Option<Vec<String>>,
     pub object: ObjectState,
+    /// Index on the timeline of a newer version, which this one replaces because Nomad was restored from a snapshot.
+    pub undone: Option<Index>,
 }
 
 /// The object after the change.
@@ -73,6 +78,48 @@ pub(crate) fn origin(entry: &Entry) -> Option<Origin> {
     })
 }
 
+/// The origin of an entry. `None` if its index belongs to a previous cluster.
+pub(crate) fn current_origin(entry: &Entry, reset_index: u64) -> Option<Origin> {
+    match entry.modify_index.get() <= reset_index {
+        true => None,
+        false => origin(entry),
+    }
+}
+
+/// The `ModifyIndex` of the object in an entry. 0 if it is unknown.
+pub(crate) fn object_index(entry: &Entry, kind: &ObjectKind, origin: Origin) -> u64 {
+    if origin.reconciled {
+        return origin.index;
+    }
+    let line = entry.line();
+    let version = FrameView::parse(&line)
+        .ok()
+        .and_then(|frame| ObjectVersion::parse(frame.events().first()?.payload().as_bytes(), kind));
+    version.map_or(0, |version| version.modify_index)
+}
+
+/// The fields that tell when an object was changed, whatever its kind.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+struct ObjectVersion {
+    modify_index: u64,
+    /// Nanoseconds since 1970, or RFC 3339 in objects for access control.
+    #[serde(alias = "Time")]
+    modify_time: serde_json::Value,
+    /// The index and the time in nanoseconds of a job's version.
+    job_modify_index: u64,
+    submit_time: i64,
+    /// The latest status of a node, in seconds.
+    status_updated_at: i64,
+}
+
+impl ObjectVersion {
+    fn parse(payload: &[u8], kind: &ObjectKind) -> Option<ObjectVersion> {
+        let fields: BTreeMap<&str, &RawValue> = serde_json::from_slice(payload).ok()?;
+        serde_json::from_str(fields.get(kind.payload_field)?.get()).ok()
+    }
+}
+
 /// The entries for objects of this kind that come from this cluster, with their namespace in Nomad.
 pub(crate) fn known_objects<'a>(
     state: &'a StateView,
@@ -88,7 +135,7 @@ pub(crate) fn known_objects<'a>(
 
 impl Change {
     /// Converts an event of the stream.
-    pub fn from_event(event: Event, position: StreamPosition, scope: &Scope) -> Change {
+    pub fn from_event(event: Event, position: EventPosition, scope: &Scope) -> Change {
         let mut filter_keys = event.filter_keys.clone();
         if matches!(event.topic.as_str(), "Allocation" | "Service")
             && let Some(node_id) = node_id(&event)
@@ -100,8 +147,9 @@ impl Change {
             false => ObjectState::Exists(event.payload.clone()),
         };
         Change {
+            index: position.overall.index,
             position: Some(position),
-            index: position.index,
+            undone: None,
             key: match event.key.is_empty() {
                 // Nomad omits the key when a host volume is deleted.
                 true => volume_id(&event).unwrap_or_default(),
@@ -131,6 +179,7 @@ impl Change {
         payload.push(b'}');
         Ok(Change {
             position: None,
+            undone: None,
             index,
             topic: kind.topic.to_owned(),
             event_type: kind.update_type.to_owned(),
@@ -150,6 +199,7 @@ impl Change {
     ) -> Change {
         Change {
             position: None,
+            undone: None,
             index,
             topic: kind.topic.to_owned(),
             event_type: kind.deletion_type.to_owned(),
@@ -158,6 +208,27 @@ impl Change {
             filter_keys: None,
             object: ObjectState::DeletedSilently,
         }
+    }
+
+    pub fn name(&self) -> ObjectName {
+        (self.topic.clone(), self.namespace.clone(), self.key.clone())
+    }
+
+    /// When the change happened, if the object tells. `previous_index` is the Raft index of the previous known change.
+    pub fn time(&self, previous_index: u64) -> Option<Timestamp> {
+        let (ObjectState::Exists(payload), None) = (&self.object, self.undone) else {
+            return None;
+        };
+        let version = ObjectVersion::parse(payload, ObjectKind::of(&self.topic)?)?;
+        let micros = match &version.modify_time {
+            serde_json::Value::String(text) => text.parse::<Timestamp>().ok()?.as_unix_micros(),
+            serde_json::Value::Number(nanos) => nanos.as_i64()? / 1_000,
+            // A job has no time for a change of its status.
+            _ if version.job_modify_index > previous_index => version.submit_time / 1_000,
+            _ if self.position.is_none() => version.status_updated_at.saturating_mul(1_000_000),
+            _ => return None,
+        };
+        (micros > 0).then(|| Timestamp::from_unix_micros(micros))
     }
 
     /// Approximate memory use.

@@ -1,38 +1,42 @@
 //! Decides which of Nomad's events to store, and when events may have been missed.
 //!
 //! ```text
-//!   stream opened ──▶ first frame has the expected index ──▶ no event was missed
-//!                └──▶ other frame, or none ──▶ list all objects ──compare──▶ missed changes, silent deletions
+//!   streams opened ──▶ a frame from before the interruption ──▶ no event was missed
+//!                 └──▶ only later frames, or none ──▶ list all objects ──compare──▶ gap, missed changes, deletions
 //! ```
 //!
-//! A Nomad server buffers 100 frames, loses them when it restarts, and does not report skipped frames. So after a
-//! stream was reopened, it is complete only if it starts with the last received frame.
+//! A Nomad server buffers 100 frames, may lose them when it restarts, and does not report skipped frames. So reopened
+//! streams are complete only if they repeat a received frame. Otherwise, their events wait for a comparison, so that the
+//! missed changes are stored first.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
-use tidings_event::{EventError, FrameView, Index, Limits};
-use tidings_nomad_client::Frame;
+use tidings_event::{EventError, FrameView, Index, Limits, Timestamp};
 use tidings_timeline::{
-    CommandGroup, Entry, EntryChange, Outcome, RecordChange, Rejection, Stamper, StateView,
+    CommandGroup, Entry, EntryChange, Outcome, RECORD_VALUE_BYTES_MAX, RecordChange, Rejection,
+    Stamper, StateView,
 };
 use tracing::warn;
 
-use crate::change::{Change, ObjectState, Origin, origin};
-use crate::cursor::{Cursor, StreamPosition};
+use crate::change::{Change, ObjectName, ObjectState, Origin, current_origin};
+use crate::change_queue::ChangeQueue;
+use crate::coverage::{CoverageRecord, Part};
+use crate::cursor::{Cursor, Progress, StreamPosition};
+use crate::gap::{Gap, GapReason};
 use crate::object_kind::SCALING_EVENT;
 use crate::status::SharedStatus;
-use crate::{OBJECT_KINDS, Scope, scaling};
+use crate::{ObjectKind, Scope};
 
 mod comparison;
+mod streams;
 
 pub use comparison::{Comparison, MissedObject};
+use streams::OpenStreams;
 
 /// Maximum number of changes in a proposal. This suffices to amortize a disk write.
 const CHANGES_MAX: usize = 512;
 /// Size at which a proposal is full, in bytes. The last change may exceed it by its whole size.
 pub const GROUP_BYTES_MAX: usize = 1 << 20;
-/// Size at which the queue of changes is full, in bytes. Then the stream is not read, and Nomad buffers the events.
-const QUEUE_BYTES_MAX: usize = 32 << 20;
 /// Maximum number of deleted objects to remember: those that were missing in a list, and those that were deleted since
 /// the lists were requested. Beyond this, a deleted object may reappear until the next comparison.
 const DELETED_OBJECTS_MAX: usize = 100_000;
@@ -40,33 +44,40 @@ const DELETED_OBJECTS_MAX: usize = 100_000;
 /// Maximum number of scaled jobs to remember. Beyond this, the next comparison finds their scaling events.
 const SCALED_JOBS_MAX: usize = 10_000;
 
-/// Topic, namespace and key of an object.
-type ObjectName = (String, String, String);
-
 /// The decisions of a follower, without clock and I/O. See the module.
 #[derive(Debug, Default)]
 pub struct Follower {
     scope: Scope,
-    /// Position of the last event on the timeline. Its `follower_id` is that of this follower.
+    /// The stored events and the suspected gaps. Its `follower_id` is that of this follower.
     cursor: Cursor,
     /// The version of the cursor's record when this follower started.
     record_version: u64,
     /// Whether another follower is active.
     is_replaced: bool,
-    /// The latest event that was received.
-    received: StreamPosition,
-    /// The latest event of the open stream, which may start with events that were received before.
-    stream_position: StreamPosition,
-    /// Expected index of the stream's first frame. `None` after that frame.
-    expected_index: Option<u64>,
+    /// The events that were received.
+    received: Progress,
+    /// The latest streams. `None` before the first, and after a follower of an earlier version.
+    coverage: Option<CoverageRecord>,
+    /// The parts of `coverage`.
+    streamed: BTreeSet<Part>,
+    streams: OpenStreams,
+    /// Why the next streams may have a gap. `None` before the first ones.
+    interruption: Option<GapReason>,
+    /// A gap whose event is not on the timeline yet.
+    unreported: Option<Gap>,
+    /// Whether the records must be written even without a change to store.
+    is_cursor_unsaved: bool,
+    is_coverage_unsaved: bool,
     /// Whether events may have been missed.
     needs_comparison: bool,
-    queue: VecDeque<Change>,
-    queued_bytes: usize,
-    /// The changes of the current proposal, and whether it has a command for each.
-    proposed: Vec<(Change, bool)>,
-    /// The position that the current proposal stores in the cursor.
-    proposed_position: StreamPosition,
+    /// Whether the queue waits for a comparison, which may find earlier changes.
+    awaits_comparison: bool,
+    /// Raft index from which the queue waits for missed objects that are still being read.
+    unread_index: Option<u64>,
+    /// Whether the last comparison found older objects than the timeline has.
+    suspects_restore: bool,
+    queue: ChangeQueue,
+    proposal: Option<Proposal>,
     /// Objects that were missing in a list, with the list's index.
     silently_deleted: BTreeMap<ObjectName, u64>,
     /// Objects that were deleted while lists are read, which may still contain them, with the index of the deletion.
@@ -75,7 +86,21 @@ pub struct Follower {
     scaled_jobs: BTreeSet<(String, String)>,
     /// Index of the timeline when the lists were requested. They may lack later changes.
     listing_index: Index,
+    /// The time of that request, and the latest event before it.
+    listing_time: Timestamp,
+    received_before_listing: StreamPosition,
     status: SharedStatus,
+}
+
+/// A proposal without an outcome yet. Its commands are the gap's event, the changes, and the records.
+#[derive(Debug, Default)]
+struct Proposal {
+    gap: Option<Gap>,
+    /// The changes, and whether each has a command.
+    changes: Vec<(Change, bool)>,
+    has_coverage: bool,
+    /// The time that it stores in the cursor.
+    time: Option<Timestamp>,
 }
 
 impl Follower {
@@ -83,14 +108,21 @@ impl Follower {
     /// record replaces the previous one, whose proposals are rejected from then on.
     pub fn new(scope: Scope, status: SharedStatus, id: u64, state: &StateView) -> Follower {
         let (recorded, record_version) = Cursor::read(state, &scope.cursor_record());
+        // Earlier versions do not update this record.
+        let coverage = (state.record(&scope.coverage_record()))
+            .filter(|_| recorded.stored.shared.is_some())
+            .and_then(|record| serde_json::from_slice::<CoverageRecord>(&record.value).ok());
+        status.update(|it| it.index = recorded.stored.last.index);
         Follower {
             scope,
+            received: recorded.stored.clone(),
             cursor: Cursor {
                 follower_id: id,
                 ..recorded
             },
             record_version,
-            received: recorded.position,
+            streamed: (coverage.iter().flat_map(|it| it.coverage.parts())).collect(),
+            coverage,
             needs_comparison: true,
             status,
             ..Follower::default()
@@ -100,24 +132,6 @@ impl Follower {
     /// Whether another follower was active since this one started. This one's state is outdated then.
     pub fn is_replaced(&self) -> bool {
         self.is_replaced
-    }
-
-    /// The index at which the next stream must start. This is the last received one, since more events may have it.
-    pub fn next_index(&self) -> u64 {
-        self.received.index
-    }
-
-    /// Handles a newly opened stream, which was requested from `index`.
-    pub fn on_stream_opened(&mut self, index: u64) {
-        self.stream_position = StreamPosition::default();
-        self.expected_index = Some(index);
-    }
-
-    /// Handles a stream that sent no frame in time. Nomad may have lost the last received frame, and later ones.
-    pub fn on_stream_idle(&mut self) {
-        if self.expected_index.take().is_some() {
-            self.needs_comparison = true;
-        }
     }
 
     /// Requests a comparison, because events were missed.
@@ -132,37 +146,29 @@ impl Follower {
 
     /// Whether the queue is full. Do not call [`receive`](Follower::receive) until a proposal has completed.
     pub fn is_full(&self) -> bool {
-        self.queued_bytes >= QUEUE_BYTES_MAX
+        self.queue.is_full()
     }
 
-    /// Handles a frame of the stream.
-    pub fn receive(&mut self, frame: Frame) {
-        if let Some(expected) = self.expected_index.take() {
-            self.needs_comparison |= frame.index != expected;
-        }
-        for event in frame.events {
-            self.stream_position = self.stream_position.next(frame.index);
-            if self.stream_position <= self.received {
-                self.status.update(|it| it.repeated += 1);
-                continue;
-            }
-            self.received = self.stream_position;
-            if let Some(job) = scaling::scaled_job(&event)
-                && self.scaled_jobs.len() < SCALED_JOBS_MAX
-            {
-                self.scaled_jobs.insert((event.namespace.clone(), job));
-            }
-            self.enqueue(Change::from_event(event, self.received, &self.scope));
-        }
-        // The stream has passed the deletion of these objects, and sends no older events of them.
-        let now = self.received.index;
-        self.silently_deleted.retain(|_, index| *index >= now);
+    /// Whether queued changes wait for earlier ones, which a comparison may find.
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.awaits_comparison || self.unread_index.is_some()
+    }
+
+    /// Stores the queued changes without waiting for earlier ones any longer.
+    pub(crate) fn stop_waiting(&mut self) {
+        self.awaits_comparison = false;
+        self.unread_index = None;
+    }
+
+    /// Handles that all missed objects before `next` were added. `None`: all were.
+    pub(crate) fn on_objects_read(&mut self, next: Option<&MissedObject>) {
+        self.unread_index = self.unread_index.and(next.map(|it| it.modify_index));
     }
 
     /// The jobs that were scaled since the last call. The event stream does not contain their scaling events: read the
     /// returned objects, and pass each to [`add_missed`](Follower::add_missed).
     pub fn take_scaled_jobs(&mut self) -> Vec<MissedObject> {
-        let kind = OBJECT_KINDS.iter().find(|kind| kind.topic == SCALING_EVENT);
+        let kind = ObjectKind::of(SCALING_EVENT);
         let jobs = std::mem::take(&mut self.scaled_jobs).into_iter();
         let objects = jobs.zip(kind.into_iter().cycle());
         objects
@@ -172,13 +178,9 @@ impl Follower {
                 key,
                 modify_index: 0,
                 json: None,
+                undone: None,
             })
             .collect()
-    }
-
-    fn enqueue(&mut self, change: Change) {
-        self.queued_bytes += change.bytes();
-        self.queue.push_back(change);
     }
 
     /// Returns the commands to propose now. Pass their outcomes to
@@ -189,7 +191,7 @@ impl Follower {
         stamper: &mut Stamper,
         limits: &Limits,
     ) -> Option<CommandGroup> {
-        if !self.proposed.is_empty() {
+        if self.proposal.is_some() {
             return None;
         }
         let record = self.scope.cursor_record();
@@ -201,45 +203,81 @@ impl Follower {
         // Another follower may have stored and deleted an object since this one proposed it. The fence rejects such a
         // proposal, so the object does not reappear. A condition on the entry alone would accept it.
         let mut group = CommandGroup::fenced(&record, version);
-        let mut names = BTreeSet::new();
-        let mut position = self.cursor.position;
-        while let Some(change) = self.queue.front() {
-            // A group changes each entry once: a command is conditional on the entry's current version.
-            let name = (
-                change.topic.clone(),
-                change.namespace.clone(),
-                change.key.clone(),
-            );
-            let is_full = group.len() >= CHANGES_MAX || group.bytes_len() >= GROUP_BYTES_MAX;
-            if is_full || !names.insert(name) {
-                break;
-            }
-            let Some(change) = self.queue.pop_front() else {
-                break;
-            };
-            self.queued_bytes -= change.bytes();
-            let has_command = self.push(&change, state, stamper, limits, &mut group);
-            position = position.max(change.position.unwrap_or_default());
-            self.proposed.push((change, has_command));
+        let mut proposal = Proposal {
+            gap: self.unreported.take(),
+            has_coverage: std::mem::take(&mut self.is_coverage_unsaved),
+            ..Proposal::default()
+        };
+        if let Some(gap) = &proposal.gap
+            && let Err(error) = group.publish(&[gap.to_event(&self.scope)], stamper, limits)
+        {
+            warn!(%error, "cannot store the event of a gap on the timeline");
+            self.status.update(|it| it.rejected += 1);
+            proposal.gap = None;
         }
-        if group.is_empty() {
-            // The timeline has all of these changes already.
-            self.proposed.clear();
+        let end = match (self.queue.is_full(), self.awaits_comparison) {
+            (true, _) => u64::MAX,
+            (false, true) => 0,
+            (false, false) => self.unread_index.unwrap_or(u64::MAX),
+        };
+        // A group changes each entry once: a command is conditional on the entry's current version.
+        let mut names = BTreeSet::new();
+        while group.len() < CHANGES_MAX
+            && group.bytes_len() < GROUP_BYTES_MAX
+            && let Some(change) =
+                (self.queue).pop_if(|it| it.index < end && names.insert(it.name()))
+        {
+            let has_command = self.push(&change, state, stamper, limits, &mut group);
+            proposal.changes.push((change, has_command));
+        }
+        let is_unsaved = std::mem::take(&mut self.is_cursor_unsaved) || proposal.has_coverage;
+        // Changes without a command still move the cursor, and return the caller here for the next ones.
+        if group.is_empty() && !is_unsaved && !self.moves_on(&proposal) {
             return None;
         }
-        self.proposed_position = position;
-        let cursor = Cursor {
-            position,
-            ..self.cursor
-        };
-        let record_change = RecordChange {
-            name: &record,
-            cas: None,
-        };
-        let json = serde_json::to_vec(&cursor).expect("integers are valid JSON");
-        let pushed = group.change_record(record_change, Some(&json));
-        debug_assert!(pushed.is_ok(), "name and value are short");
+        self.push_records(&mut proposal, stamper.time(), &mut group);
+        self.proposal = Some(proposal);
         Some(group)
+    }
+
+    /// Whether a proposal has events of the stream, or further changes are queued behind it.
+    fn moves_on(&self, proposal: &Proposal) -> bool {
+        let mut changes = proposal.changes.iter();
+        changes.any(|(change, _)| change.position.is_some() || !self.queue.is_empty())
+    }
+
+    /// Adds the commands that store the position after the proposal's changes.
+    fn push_records(&self, proposal: &mut Proposal, now: Timestamp, group: &mut CommandGroup) {
+        let mut put = |name: String, value: Option<Vec<u8>>| {
+            let change = RecordChange {
+                name: &name,
+                cas: None,
+            };
+            let pushed = group.change_record(change, value.as_deref());
+            debug_assert!(pushed.is_ok(), "name and value are short");
+        };
+        if proposal.has_coverage {
+            // With thousands of namespaces, the next follower starts without it, as after an earlier version.
+            let json = serde_json::to_vec(&self.coverage).ok();
+            let json = json.filter(|json| json.len() <= RECORD_VALUE_BYTES_MAX);
+            put(self.scope.coverage_record(), Some(json.unwrap_or_default()));
+        }
+        let mut cursor = self.cursor.clone();
+        cursor.stored.shared = Some(cursor.stored.shared());
+        let mut latest = None;
+        for (change, _) in &proposal.changes {
+            if let Some(position) = &change.position {
+                cursor.stored.advance(position, &self.streamed);
+                if position.overall == cursor.stored.last {
+                    latest = Some(change);
+                }
+            }
+        }
+        // The stream may lag, so the object's own time is better than the current one.
+        let time = |change: &Change| change.time(change.index.saturating_sub(1));
+        proposal.time = latest.map(|change| time(change).map_or(now, |time| time.min(now)));
+        cursor.time = cursor.time.max(proposal.time);
+        put(self.scope.cursor_record(), Some(cursor.into_json()));
     }
 
     /// Adds the command for a change, unless the timeline has the change already. Returns whether it did.
@@ -253,11 +291,19 @@ impl Follower {
     ) -> bool {
         let entry = state.entry(&change.topic, &change.namespace, &change.key);
         let known = entry.and_then(|entry| current_origin(entry, self.cursor.reset_index));
-        if self.is_known(change, entry.is_some(), known) {
+        let replaces = change.undone.is_some() && change.undone == entry.map(|it| it.modify_index);
+        if !replaces && self.is_known(change, entry.is_some(), known) {
             self.status.update(|it| it.repeated += 1);
+            self.suspect_late_event(change, known, stamper.time());
             return false;
         }
-        let pushed = push_change(change, entry.map(|it| &**it), stamper, limits, group);
+        let time = match change.position {
+            Some(_) => None,
+            None => change.time(known.map_or(0, |known| known.index)),
+        };
+        // Nomad's clock may be ahead.
+        let time = time.filter(|time| *time < stamper.time());
+        let pushed = push_change(change, time, entry.map(|it| &**it), stamper, limits, group);
         let pushed = match pushed {
             Err(EventError::EventTooLarge { bytes, limit }) => {
                 warn!(
@@ -269,7 +315,7 @@ impl Follower {
                 );
                 self.status.update(|it| it.too_large += 1);
                 let short = change.without_object(bytes);
-                push_change(&short, entry.map(|it| &**it), stamper, limits, group)
+                push_change(&short, time, entry.map(|it| &**it), stamper, limits, group)
             }
             pushed => pushed,
         };
@@ -283,13 +329,27 @@ impl Follower {
         }
     }
 
+    /// Suspects a gap if an event is dropped because a comparison has stored a later version of its object.
+    fn suspect_late_event(&mut self, change: &Change, known: Option<Origin>, now: Timestamp) {
+        let (Some(position), Some(known)) = (&change.position, known) else {
+            return;
+        };
+        if known.reconciled && known.index > change.index.max(self.cursor.reported_index) {
+            let from_index = change.index.saturating_sub(1);
+            let from = change.time(from_index).or(self.cursor.time);
+            self.suspect(Gap {
+                to_index: Some(known.index),
+                parts: [position.part.clone()].into(),
+                is_open: false,
+                ..Gap::new(GapReason::StreamLate, from_index, from, now)
+            });
+            self.needs_comparison = true;
+        }
+    }
+
     /// Whether the timeline has this change, or a newer one of the same object.
     fn is_known(&self, change: &Change, has_entry: bool, known: Option<Origin>) -> bool {
-        let name = (
-            change.topic.clone(),
-            change.namespace.clone(),
-            change.key.clone(),
-        );
+        let name = change.name();
         if change.position.is_none() {
             let deleted = self.deleted.get(&name);
             return match change.object {
@@ -313,9 +373,14 @@ impl Follower {
 
     /// Handles the outcomes of the last proposal, one for each command. `None` if it was not applied.
     pub fn complete_proposal(&mut self, outcomes: Option<Vec<Outcome>>) {
-        let proposed = std::mem::take(&mut self.proposed);
+        let Some(proposal) = self.proposal.take() else {
+            return;
+        };
         let Some(mut outcomes) = outcomes else {
-            self.requeue(proposed);
+            self.unreported = proposal.gap;
+            self.is_cursor_unsaved = true;
+            self.is_coverage_unsaved |= proposal.has_coverage;
+            self.requeue(proposal.changes);
             return;
         };
         let record = outcomes.pop();
@@ -326,8 +391,16 @@ impl Follower {
             return;
         }
         let mut outcomes = outcomes.into_iter();
+        if proposal.gap.is_some() {
+            outcomes.next();
+            self.status.update(|it| it.gaps += 1);
+        }
+        self.cursor.time = self.cursor.time.max(proposal.time);
         let mut retried = Vec::new();
-        for (change, has_command) in proposed {
+        for (change, has_command) in proposal.changes {
+            if let Some(position) = &change.position {
+                self.cursor.stored.advance(position, &self.streamed);
+            }
             let outcome = has_command.then(|| outcomes.next()).flatten();
             match outcome {
                 Some(Outcome::Rejected(rejection))
@@ -355,31 +428,20 @@ impl Follower {
             }
         }
         self.requeue(retried);
-        if record == Some(Outcome::Done) {
-            self.cursor.position = self.proposed_position;
-        }
-        let index = self.cursor.position.index;
+        let index = self.cursor.stored.last.index;
         self.status.update(|it| it.index = index);
     }
 
     fn requeue(&mut self, changes: Vec<(Change, bool)>) {
         for (change, _) in changes.into_iter().rev() {
-            self.queued_bytes += change.bytes();
             self.queue.push_front(change);
         }
     }
 }
 
-/// The origin of an entry. `None` if its index belongs to a previous cluster.
-fn current_origin(entry: &Entry, reset_index: u64) -> Option<Origin> {
-    match entry.modify_index.get() <= reset_index {
-        true => None,
-        false => origin(entry),
-    }
-}
-
 fn push_change(
     change: &Change,
+    time: Option<Timestamp>,
     entry: Option<&Entry>,
     stamper: &mut Stamper,
     limits: &Limits,
@@ -387,9 +449,10 @@ fn push_change(
 ) -> Result<(), EventError> {
     let line = entry.map(Entry::line);
     let previous = line.as_ref().and_then(|line| FrameView::parse(line).ok());
-    let Some(event) = change.to_event(previous.as_ref()) else {
+    let Some(mut event) = change.to_event(previous.as_ref()) else {
         return Err(EventError::NoEvents);
     };
+    event.time = time;
     if event.key.is_empty() || (entry.is_none() && matches!(change.object, ObjectState::Deleted(_)))
     {
         // There is no entry to change, but the timeline must have the event.

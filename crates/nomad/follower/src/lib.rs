@@ -11,14 +11,20 @@
 //!
 //! Each object of Nomad becomes an entry of the state with the same topic, namespace and key. Its payload is Nomad's
 //! payload with one more field, `OriginIndex`: the Raft index in Nomad. A change that only a comparison found, because
-//! Nomad did not report it or the stream had a gap, has the field `Reconciled` as well.
+//! Nomad did not report it or the stream had a gap, has the field `Reconciled` as well. An event `GapDetected`
+//! precedes the changes of a gap.
 
 mod change;
+mod change_queue;
+mod coverage;
 mod cursor;
 mod follower;
+mod gap;
 mod listing;
 mod object_kind;
+mod plan;
 mod scaling;
+mod schedule;
 mod scope;
 mod status;
 mod stream;

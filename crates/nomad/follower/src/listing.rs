@@ -17,9 +17,9 @@ use tidings_rare_warning::warn_rarely;
 use tidings_timeline::StateView;
 use tokio::task::JoinSet;
 
-use crate::change::known_objects;
+use crate::change::{current_origin, known_objects};
 use crate::object_kind::{AUTOPILOT_CONFIG, SCALING_EVENT, SCHEDULER_CONFIG, SERVICES};
-use crate::{Absence, Follower, FollowerConfig, OBJECT_KINDS, ObjectKind, scaling};
+use crate::{Absence, FollowerConfig, OBJECT_KINDS, ObjectKind, scaling};
 
 /// Maximum number of concurrent requests for one kind of objects.
 const CONCURRENT_REQUESTS_MAX: usize = 8;
@@ -41,6 +41,8 @@ pub struct Listing {
 pub struct ListedObject {
     /// Raft index of its latest change. 0 if that is unknown, because the token may not read the object.
     pub modify_index: u64,
+    /// Raft index of its creation. 0 if that is unknown.
+    pub create_index: u64,
     /// The JSON of the object, if the list contains complete objects and the timeline lacks this version.
     pub json: Option<Bytes>,
 }
@@ -56,6 +58,7 @@ struct ObjectHead {
     #[serde(rename = "AccessorID")]
     accessor_id: Option<String>,
     modify_index: u64,
+    create_index: u64,
 }
 
 impl ObjectHead {
@@ -166,10 +169,7 @@ impl Lister {
         if followed != "*" {
             return Ok(vec![followed.clone()]);
         }
-        match namespaces(&self.client).await {
-            Err(Error::Status { status: 403, .. }) => Ok(Vec::new()),
-            listed => listed,
-        }
+        Ok(self.client.namespaces().await?.into_keys().collect())
     }
 
     /// The objects of a kind on the timeline, by namespace in Nomad.
@@ -271,6 +271,7 @@ impl Lister {
             if !is_deleted {
                 let unchanged = ListedObject {
                     modify_index: 0,
+                    create_index: 0,
                     json: None,
                 };
                 listing.objects.insert(name, unchanged);
@@ -326,6 +327,7 @@ impl Lister {
                 kind.object_path.is_none() && self.lacks(kind, namespace, &key, head.modify_index);
             let listed = ListedObject {
                 modify_index: head.modify_index,
+                create_index: head.create_index,
                 // Copy it, because a slice would keep the larger buffer of the list in memory.
                 json: needs_json.then(|| Bytes::copy_from_slice(&object)),
             };
@@ -335,11 +337,12 @@ impl Lister {
         Ok((index.await?, objects))
     }
 
-    /// Whether the timeline lacks this version of an object.
+    /// Whether the timeline may lack this version of an object. It can have a newer one from before a restore.
     fn lacks(&self, kind: &ObjectKind, namespace: &str, key: &str, modify_index: u64) -> bool {
         let namespace = self.config.scope.timeline_namespace(namespace);
-        let name = (kind.topic, namespace.as_str(), key);
-        Follower::is_missing(&self.state, self.reset_index, name, modify_index)
+        let entry = self.state.entry(kind.topic, &namespace, key);
+        let known = entry.and_then(|entry| current_origin(entry, self.reset_index));
+        known.is_none_or(|known| known.index != modify_index)
     }
 
     /// Lists the names of services, then the services of each name.
@@ -386,6 +389,7 @@ impl Lister {
         let key = path.split('/').nth(3).unwrap_or_default().to_owned();
         let object = ListedObject {
             modify_index: head.modify_index,
+            create_index: head.create_index,
             json: Some(json.into()),
         };
         Ok((head.modify_index, [(key, object)].into()))
@@ -414,7 +418,14 @@ impl Lister {
             let modify_index = newest.map_or(0, |event| event.index);
             let needs_json = self.lacks(kind, namespace, &job, modify_index);
             let json = needs_json.then_some(status);
-            listed.insert(job, ListedObject { modify_index, json });
+            listed.insert(
+                job,
+                ListedObject {
+                    modify_index,
+                    create_index: 0,
+                    json,
+                },
+            );
         }
         Ok((0, listed))
     }
@@ -445,18 +456,6 @@ where
             None => return Ok(responses),
         }
     }
-}
-
-/// The namespaces that the token may read in any way.
-pub(crate) async fn namespaces(client: &Client) -> Result<Vec<String>, Error> {
-    #[derive(Deserialize)]
-    #[serde(rename_all = "PascalCase")]
-    struct Namespace {
-        name: String,
-    }
-    let query = Query::default();
-    let (listed, _) = client.list::<Namespace>("/v1/namespaces", &query).await?;
-    Ok(listed.into_iter().map(|it| it.name).collect())
 }
 
 async fn acl_access(client: &Client) -> Result<AclAccess, Error> {

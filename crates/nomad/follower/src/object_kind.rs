@@ -30,6 +30,13 @@ pub struct ObjectKind {
     pub has_rising_index: bool,
 }
 
+impl ObjectKind {
+    /// The kind of a topic. `None` if the topic is unknown.
+    pub(crate) fn of(topic: &str) -> Option<&'static ObjectKind> {
+        OBJECT_KINDS.iter().find(|kind| kind.topic == topic)
+    }
+}
+
 /// What it means if a list lacks an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Absence {

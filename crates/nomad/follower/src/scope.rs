@@ -53,6 +53,11 @@ impl Scope {
             name => format!("nomad/cursor/{name}"),
         }
     }
+
+    /// Name of the record with the namespaces and topics of the streams. Stored: never change it.
+    pub(crate) fn coverage_record(&self) -> String {
+        format!("nomad/coverage/{}", self.name)
+    }
 }
 
 #[cfg(test)]

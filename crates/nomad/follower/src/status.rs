@@ -1,3 +1,4 @@
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -13,6 +14,8 @@ pub struct FollowerStatus {
     pub follows: bool,
     /// The Nomad agent whose event stream is open. Empty if there is none.
     pub address: String,
+    /// Number of open event streams.
+    pub streams: u64,
     /// Raft index in Nomad of the last stored event.
     pub index: u64,
     /// Events of the stream that were stored.
@@ -29,18 +32,56 @@ pub struct FollowerStatus {
     pub unlisted_topics: Vec<&'static str>,
     /// Namespaces with objects on the timeline that the token may no longer list. The follower does not change these objects.
     pub hidden_namespaces: Vec<String>,
+    /// Followed topics whose events the token may not read, each with its namespaces unless that applies to all.
+    pub unstreamed: Vec<String>,
+    /// Namespaces with an event stream of their own.
+    pub separate_namespaces: Vec<String>,
+    /// Reported gaps.
+    pub gaps: u64,
     /// Comparisons of Nomad's objects with the state.
     pub comparisons: u64,
     /// Event streams that ended or could not be opened.
     pub streams_ended: u64,
-    /// The latest error. Empty if a stream was opened since.
+    /// Why changes do not reach the timeline, or only some. Empty if all do.
     pub problem: String,
+    /// The causes of `problem`. Each remains until the same work succeeds.
+    pub(crate) stream_problem: String,
+    pub(crate) list_problem: String,
+    pub(crate) store_problem: String,
+    /// The namespaces that the latest streams have.
+    pub(crate) streamed_namespaces: BTreeSet<String>,
+}
+
+impl FollowerStatus {
+    fn current_problem(&self) -> String {
+        let hidden = self.hidden_namespaces.iter().map(String::as_str);
+        let lost = hidden.filter(|it| !self.streamed_namespaces.contains(*it));
+        let lost = match lost.collect::<Vec<_>>().join(" ") {
+            names if names.is_empty() => names,
+            names => format!(
+                "the token may no longer read these namespaces: {names}; extend its policy, or delete their entries from the state"
+            ),
+        };
+        let causes = [
+            &self.store_problem,
+            &self.stream_problem,
+            &self.list_problem,
+            &lost,
+        ];
+        let first = causes.into_iter().find(|it| self.follows && !it.is_empty());
+        first.cloned().unwrap_or_default()
+    }
 }
 
 impl SharedStatus {
     /// The current status.
     pub fn read(&self) -> FollowerStatus {
-        self.0.lock().clone()
+        let mut status = self.0.lock().clone();
+        status.problem = status.current_problem();
+        if status.address.is_empty() {
+            status.streams = 0;
+        }
+        status
     }
 
     pub(crate) fn update(&self, update: impl FnOnce(&mut FollowerStatus)) {

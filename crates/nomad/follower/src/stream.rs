@@ -1,189 +1,248 @@
+//! Reads the event streams of a cluster. They are opened and closed together.
+
+use std::sync::Arc;
 use std::time::Duration;
 
-use serde::de::IgnoredAny;
+use futures_util::future::try_join_all;
 use tidings_error_chain::error_chain;
-use tidings_nomad_client::{
-    Client, Error, EventQuery, EventStream, Frame, Message, Query, RetryDelay,
-};
+use tidings_nomad_client::{Client, Error, EventStream, Frame, Message, RetryDelay};
 use tidings_rare_warning::warn_rarely;
-use tokio::sync::mpsc;
-use tokio::time::{sleep, timeout};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
 use tracing::{info, warn};
 
-use crate::SharedStatus;
-use crate::listing::namespaces;
-use crate::object_kind::SERVICES;
+use crate::coverage::{ALL, Coverage};
+use crate::plan::{NAMESPACE_STREAMS_MAX, Plan, Planner};
+use crate::{FollowerConfig, SharedStatus};
 
 /// Time limit for the first frame. Nomad sends the requested frame immediately if it has it.
 const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Interval of the checks for new namespaces while the stream is limited to one.
-const NAMESPACES_INTERVAL: Duration = Duration::from_secs(30);
-
-/// What happened on the event stream.
+/// What happened on the event streams.
 #[derive(Debug)]
 pub(crate) enum StreamUpdate {
-    /// A stream from this index was opened.
-    Opened(u64),
+    /// Asks for the index from which to request these streams.
+    Opening(Coverage, oneshot::Sender<u64>),
+    /// Nomad has accepted these streams from this index.
+    Opened(Coverage, u64),
     /// Nomad sent a frame.
     Frame(Frame),
-    /// Nomad sent no frame within [`FIRST_FRAME_TIMEOUT`].
-    Idle,
+    /// Each stream has sent its first frame, or [`FIRST_FRAME_TIMEOUT`] is over.
+    Settled,
     /// A frame exceeded the size limit and was skipped.
     FrameSkipped,
+    /// The streams were closed.
+    Closed,
+    /// The token may not read any stream.
+    Refused,
 }
 
-/// Reads the event stream, and reopens it whenever it ends. Returns when the receiver of the updates is dropped.
-pub(crate) async fn read(
+/// Why streams were closed without an error.
+enum StreamsEnd {
+    /// Nomad ended one.
+    ByNomad,
+    /// Other streams are needed.
+    Replanned(Plan),
+}
+
+/// Reads the event streams, and reopens them whenever one ends.
+pub(crate) struct StreamReader {
     client: Client,
-    mut query: EventQuery,
+    planner: Planner,
     updates: mpsc::Sender<StreamUpdate>,
     status: SharedStatus,
-) {
-    let mut delay = RetryDelay::default();
-    let followed = query.namespace.clone().unwrap_or_default();
-    // Without another request, the stream continues sooner. Nomad buffers few events.
-    let mut is_recent = followed != "*";
-    loop {
-        let ended = match open(&client, &followed, &mut query, &mut is_recent).await {
-            Ok(stream) => tokio::select! {
-                ended = read_stream(stream, &mut query.index, &updates, &status, &mut delay) => ended,
-                () = namespace_added(&client, &followed, query.namespace.clone()) => {
-                    // Events within a frame have other positions if the stream has more namespaces.
-                    query.index += 1;
-                    let _ = updates.send(StreamUpdate::FrameSkipped).await;
-                    Ok(())
+}
+
+impl StreamReader {
+    pub(crate) fn new(
+        client: Client,
+        config: Arc<FollowerConfig>,
+        updates: mpsc::Sender<StreamUpdate>,
+        status: SharedStatus,
+    ) -> StreamReader {
+        StreamReader {
+            planner: Planner::new(client.clone(), config),
+            client,
+            updates,
+            status,
+        }
+    }
+
+    /// Returns when the receiver of the updates is dropped.
+    pub(crate) async fn run(self) {
+        let mut delay = RetryDelay::default();
+        let mut previous = None;
+        while !self.updates.is_closed() {
+            let ended = match self.open_readable(previous.clone()).await {
+                Ok((plan, streams)) => {
+                    delay.reset();
+                    let ended = self.read(&plan, streams).await;
+                    previous = Some(plan);
+                    ended
                 }
-            },
-            Err(error) => Err(error),
-        };
-        if updates.is_closed() {
-            return;
+                Err(error) => Err(error),
+            };
+            match ended {
+                Ok(StreamsEnd::Replanned(plan)) => {
+                    info!("reopening Nomad's event stream for other namespaces or topics");
+                    previous = Some(plan);
+                    continue;
+                }
+                Ok(StreamsEnd::ByNomad) => info!("Nomad ended the event stream"),
+                Err(error) => {
+                    let error = self.record_problem(&error);
+                    warn_rarely!(error, error, "cannot read Nomad's event stream; retrying");
+                }
+            }
+            self.status.update(|it| {
+                it.address.clear();
+                it.streams_ended += 1;
+            });
+            self.client.use_next_address();
+            delay.wait().await;
         }
-        status.update(|it| {
+    }
+
+    /// Shows the error in the status until Nomad accepts a stream, and returns its text.
+    fn record_problem(&self, error: &Error) -> String {
+        let mut text = error_chain(error);
+        if error.is_refusal() {
+            text.push_str("; check that the token is valid, and that its policy has read-job in a namespace or may read nodes");
+        }
+        self.status.update(|it| {
             it.address.clear();
-            it.streams_ended += 1;
-            if let Err(error) = &ended {
-                it.problem = error_chain(error);
-            }
+            it.stream_problem.clone_from(&text);
         });
-        match ended {
-            Ok(()) => info!("Nomad ended the event stream"),
-            Err(error) => {
-                let error = error_chain(&error);
-                warn_rarely!(error, error, "cannot read Nomad's event stream; retrying");
-            }
-        }
-        client.use_next_address();
-        delay.wait().await;
+        text
     }
-}
 
-async fn open(
-    client: &Client,
-    followed: &str,
-    query: &mut EventQuery,
-    is_recent: &mut bool,
-) -> Result<EventStream, Error> {
-    if !*is_recent {
-        *is_recent = has_services(client).await?;
-        query.namespace = match is_recent {
-            true => Some(followed.to_owned()),
-            false => Some(sole_namespace(client).await?.unwrap_or(followed.to_owned())),
+    async fn send(&self, update: StreamUpdate) {
+        // Without a receiver, `run` returns.
+        let _ = self.updates.send(update).await;
+    }
+
+    /// Opens the streams of the previous plan, or else those that the token may read.
+    async fn open_readable(
+        &self,
+        previous: Option<Plan>,
+    ) -> Result<(Plan, Vec<EventStream>), Error> {
+        let plan = self.planner.refresh(previous).await?;
+        let refusal = match self.open(&plan).await {
+            Err(error) if error.is_refusal() => error,
+            opened => return Ok((plan, opened?)),
         };
-    }
-    client.events(query).await
-}
-
-/// The only namespace. `None` if there are several.
-///
-/// Nomad 1.0.0 to 1.0.11 and 1.1.0 to 1.1.5 send only events without a namespace for `*`. So if there is only one
-/// namespace, versions before 1.3 receive its name.
-async fn sole_namespace(client: &Client) -> Result<Option<String>, Error> {
-    let mut all = namespaces(client).await?;
-    Ok(all.pop().filter(|_| all.is_empty()))
-}
-
-/// Whether this is Nomad 1.3 or newer.
-async fn has_services(client: &Client) -> Result<bool, Error> {
-    let listed = client.list::<IgnoredAny>(SERVICES, &Query::default()).await;
-    match listed {
-        Err(Error::Status { status: 404, .. }) => Ok(false),
-        Ok(_) | Err(Error::Status { .. }) => Ok(true),
-        Err(error) => Err(error),
-    }
-}
-
-/// Waits until there are other namespaces than the one that the stream was limited to.
-async fn namespace_added(client: &Client, followed: &str, streamed: Option<String>) {
-    let only = streamed.unwrap_or_default();
-    if only == followed {
-        std::future::pending::<()>().await;
-    }
-    loop {
-        sleep(NAMESPACES_INTERVAL).await;
-        if let Ok(now) = namespaces(client).await
-            && now != [only.as_str()]
-        {
-            return;
+        self.record_problem(&refusal);
+        let plan = self.planner.probe(plan.coverage.namespaces).await?;
+        if plan.coverage.subscriptions.is_empty() {
+            self.send(StreamUpdate::Refused).await;
+            return Err(refusal);
         }
+        let streams = self.open(&plan).await?;
+        Ok((plan, streams))
+    }
+
+    async fn open(&self, plan: &Plan) -> Result<Vec<EventStream>, Error> {
+        let coverage = &plan.coverage;
+        let (reply, index) = oneshot::channel();
+        self.send(StreamUpdate::Opening(coverage.clone(), reply))
+            .await;
+        let index = index.await.unwrap_or_default();
+        let mut requests = Vec::new();
+        for subscription in &coverage.subscriptions {
+            let query = subscription.query(index);
+            requests.push(async move { self.client.accepted_events(&query).await });
+        }
+        let streams = try_join_all(requests).await?;
+        let Some(address) = streams.first().map(|it| it.address().to_owned()) else {
+            return Err(Error::EmptyStream);
+        };
+        info!(address, index, streams = streams.len(), "following Nomad");
+        self.record_plan(plan, address);
+        self.send(StreamUpdate::Opened(coverage.clone(), index))
+            .await;
+        Ok(streams)
+    }
+
+    fn record_plan(&self, plan: &Plan, address: String) {
+        let unstreamed = plan.unstreamed();
+        let mut problem = String::new();
+        if !unstreamed.is_empty() {
+            problem = format!(
+                "the token may not read these events: {}; extend its policy, or name only readable topics in nomad.topics",
+                unstreamed.join(", ")
+            );
+            if plan.coverage.namespaces.len() > NAMESPACE_STREAMS_MAX {
+                problem += &format!(
+                    "; unless it may read all namespaces, only the first {NAMESPACE_STREAMS_MAX} are streamed"
+                );
+            }
+            warn_rarely!(problem, problem, "following only a part of Nomad");
+        }
+        let named = plan.coverage.subscriptions.iter().map(|it| &it.namespace);
+        let named: Vec<String> = named.filter(|it| *it != ALL).cloned().collect();
+        let parts = plan.coverage.parts();
+        self.status.update(|it| {
+            it.address = address;
+            it.streams = plan.coverage.subscriptions.len() as u64;
+            it.stream_problem = problem;
+            it.unstreamed = unstreamed;
+            it.separate_namespaces = named;
+            it.streamed_namespaces = parts.iter().map(|it| it.namespace().to_owned()).collect();
+        });
+    }
+
+    /// Reads the streams until one ends, or until others are needed.
+    async fn read(&self, plan: &Plan, streams: Vec<EventStream>) -> Result<StreamsEnd, Error> {
+        let is_single = streams.len() == 1;
+        let mut readers = JoinSet::new();
+        for stream in streams {
+            readers.spawn(read_stream(stream, self.updates.clone(), is_single));
+        }
+        let settle = async {
+            sleep(FIRST_FRAME_TIMEOUT).await;
+            self.send(StreamUpdate::Settled).await;
+            std::future::pending().await
+        };
+        let ended = tokio::select! {
+            ended = readers.join_next() => match ended {
+                Some(Ok(Err(error))) => Err(error),
+                _ => Ok(StreamsEnd::ByNomad),
+            },
+            plan = self.planner.changed(plan) => Ok(StreamsEnd::Replanned(plan)),
+            never = settle => never,
+        };
+        // No frame of these streams may follow the opening of the next.
+        readers.shutdown().await;
+        self.send(StreamUpdate::Closed).await;
+        ended
     }
 }
 
 async fn read_stream(
     mut stream: EventStream,
-    index: &mut u64,
-    updates: &mpsc::Sender<StreamUpdate>,
-    status: &SharedStatus,
-    delay: &mut RetryDelay,
+    updates: mpsc::Sender<StreamUpdate>,
+    mut settles: bool,
 ) -> Result<(), Error> {
-    // Wait for the first line, because Nomad can reject a request by ending the stream. Versions before 1.1.1 send none
-    // until there is an event.
-    let mut next = match timeout(FIRST_FRAME_TIMEOUT, stream.next()).await {
-        Ok(first) => first?,
-        Err(_) => Some(Message::Heartbeat),
-    };
-    info!(address = stream.address(), index, "following Nomad");
-    delay.reset();
-    status.update(|it| {
-        it.address = stream.address().to_owned();
-        it.problem.clear();
-    });
-    let mut awaits_first_frame = true;
-    let _ = updates.send(StreamUpdate::Opened(*index)).await;
-    while let Some(message) = next {
+    while let Some(message) = stream.next().await? {
         let update = match message {
-            Message::Heartbeat => None,
-            Message::Frame(frame) => {
-                // The next stream starts with this frame again, since more frames may have its index.
-                *index = (*index).max(frame.index);
-                awaits_first_frame = false;
-                Some(StreamUpdate::Frame(frame))
-            }
+            Message::Heartbeat => continue,
+            Message::Frame(frame) => StreamUpdate::Frame(frame),
             Message::FrameTooLarge { bytes } => {
                 warn!(
                     bytes,
                     "skipped a frame of Nomad that exceeds the size limit; comparing all objects instead"
                 );
-                Some(StreamUpdate::FrameSkipped)
+                StreamUpdate::FrameSkipped
             }
         };
-        if let Some(update) = update
-            && updates.send(update).await.is_err()
-        {
-            return Ok(());
+        let is_first = matches!(update, StreamUpdate::Frame(_)) && std::mem::take(&mut settles);
+        if updates.send(update).await.is_err() {
+            break;
         }
-        next = match awaits_first_frame {
-            false => stream.next().await?,
-            true => match timeout(FIRST_FRAME_TIMEOUT, stream.next()).await {
-                Ok(next) => next?,
-                Err(_) => {
-                    awaits_first_frame = false;
-                    let _ = updates.send(StreamUpdate::Idle).await;
-                    stream.next().await?
-                }
-            },
-        };
+        if is_first {
+            let _ = updates.send(StreamUpdate::Settled).await;
+        }
     }
     Ok(())
 }

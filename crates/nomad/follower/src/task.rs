@@ -1,4 +1,4 @@
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
@@ -6,7 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 use bytes::Bytes;
 use tidings_error_chain::error_chain;
 use tidings_event::{Limits, Timestamp};
-use tidings_nomad_client::{Client, Config as NomadConfig, Error, EventQuery};
+use tidings_nomad_client::{Client, Config as NomadConfig, Error};
 use tidings_raft::{ProposeError, Replica};
 use tidings_rare_warning::warn_rarely;
 use tidings_timeline::{Outcome, Stamper};
@@ -19,8 +19,9 @@ use crate::change::EVENT_SOURCE;
 use crate::follower::{Comparison, Follower, MissedObject};
 use crate::listing::{Lister, Listings, read_object};
 use crate::object_kind::SCALING_EVENT;
-use crate::stream::{self, StreamUpdate};
-use crate::{OBJECT_KINDS, Scope, SharedStatus};
+use crate::schedule::Schedule;
+use crate::stream::{StreamReader, StreamUpdate};
+use crate::{ObjectKind, Scope, SharedStatus};
 
 /// Interval of the checks whether this server is the leader, and whether a comparison is due.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -28,9 +29,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const QUEUED_FRAMES_MAX: usize = 32;
 /// Delay between the lists and the comparison, so that the stream can deliver recent changes first.
 const STREAM_LAG: Duration = Duration::from_secs(1);
-/// First delay before failed lists are requested again. It doubles with each failure, up to the interval of the regular
-/// comparisons.
-const LIST_RETRY_DELAY: Duration = Duration::from_secs(5);
+/// How long events after a gap wait for the comparison. After that, they are stored before the missed changes.
+const ORDER_WAIT_MAX: Duration = Duration::from_secs(20);
 /// Maximum number of concurrent requests for single objects.
 const CONCURRENT_READS_MAX: usize = 8;
 /// Maximum number of objects that are read before the timeline stores them. The first comparison may find a hundred thousand.
@@ -59,11 +59,8 @@ impl FollowerConfig {
     }
 
     /// The followed topics that the event stream has. Nomad rejects others unless the token is a management token.
-    fn stream_topics(&self) -> Vec<String> {
-        let is_streamed = |topic: &&String| {
-            let kind = OBJECT_KINDS.iter().find(|kind| kind.topic == **topic);
-            kind.is_none_or(|kind| kind.is_streamed)
-        };
+    pub(crate) fn stream_topics(&self) -> Vec<String> {
+        let is_streamed = |topic: &&String| ObjectKind::of(topic).is_none_or(|it| it.is_streamed);
         self.topics.iter().filter(is_streamed).cloned().collect()
     }
 }
@@ -155,7 +152,10 @@ impl Driver {
             // A new leader may not have applied all committed entries yet.
             if self.replica.is_leader() && self.replica.read_barrier().await.is_ok() {
                 info!("this server follows Nomad");
-                self.status.update(|it| it.follows = true);
+                self.status.update(|it| {
+                    it.follows = true;
+                    it.store_problem.clear();
+                });
                 self.follow().await;
                 self.status.update(|it| {
                     it.follows = false;
@@ -171,12 +171,13 @@ impl Driver {
         let id = ulid::Ulid::generate().random() as u64;
         let (scope, status) = (self.config.scope.clone(), self.status.clone());
         let mut follower = Follower::new(scope, status, id, &self.replica.state());
-        let (mut reader, mut updates) = self.read_from(follower.next_index());
+        let (mut reader, mut updates) = self.read_streams();
         let mut check = interval(CHECK_INTERVAL);
         check.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut requests: JoinSet<Response> = JoinSet::new();
         let mut proposals: JoinSet<Outcomes> = JoinSet::new();
         let mut schedule = Schedule::new(self.config.compare_every);
+        let mut waiting_since = None;
         loop {
             tokio::select! {
                 Some(outcomes) = proposals.join_next() => {
@@ -185,27 +186,32 @@ impl Driver {
                     }
                 }
                 Some(update) = updates.recv(), if !follower.is_full() => {
-                    handle_update(&mut follower, update);
+                    handle_update(&mut follower, &mut schedule, update);
                     // Propose all queued events together.
                     while !follower.is_full() && let Ok(update) = updates.try_recv() {
-                        handle_update(&mut follower, update);
+                        handle_update(&mut follower, &mut schedule, update);
                     }
                 }
                 // Wait for a pending proposal, because the comparison needs its outcome in the state.
                 Some(Ok(response)) = requests.join_next(), if proposals.is_empty() && !follower.is_full() => {
                     if self.handle_response(&mut follower, response, &mut requests, &mut schedule) {
                         reader.abort_all();
-                        (reader, updates) = self.read_from(follower.next_index());
+                        schedule.unsettle();
+                        (reader, updates) = self.read_streams();
                     }
                 }
                 _ = check.tick() => {
                     if !self.replica.is_leader() {
                         break;
                     }
+                    waiting_since = follower.is_waiting().then(|| waiting_since.unwrap_or_else(Instant::now));
+                    if waiting_since.is_some_and(|since: Instant| since.elapsed() > ORDER_WAIT_MAX) {
+                        follower.stop_waiting();
+                    }
                     if requests.is_empty() {
                         if schedule.is_due(follower.needs_comparison()) {
                             schedule.start();
-                            follower.start_listing(&self.replica.state());
+                            follower.start_listing(&self.replica.state(), now());
                             requests.spawn(self.list(follower.reset_index()));
                         } else {
                             self.read_scaling_events(&mut follower, &mut requests);
@@ -214,7 +220,7 @@ impl Driver {
                 }
             }
             if proposals.is_empty() {
-                self.stamper.set_time(Timestamp::from(SystemTime::now()));
+                self.stamper.set_time(now());
                 let state = self.replica.state();
                 if let Some(group) = follower.propose(&state, &mut self.stamper, &self.limits) {
                     let replica = self.replica.clone();
@@ -231,39 +237,37 @@ impl Driver {
     }
 
     /// Starts a reader of the event stream. The reader stops when the returned set is dropped.
-    fn read_from(&self, index: u64) -> (JoinSet<()>, mpsc::Receiver<StreamUpdate>) {
+    fn read_streams(&self) -> (JoinSet<()>, mpsc::Receiver<StreamUpdate>) {
         let (sender, updates) = mpsc::channel(QUEUED_FRAMES_MAX);
         let mut reader = JoinSet::new();
         let topics = self.config.stream_topics();
         if topics.is_empty() && !self.config.topics.is_empty() {
             // Only comparisons find changes of these topics.
-            reader.spawn(async move { sender.closed().await });
+            reader.spawn(async move {
+                let _ = sender.send(StreamUpdate::Settled).await;
+                sender.closed().await;
+            });
             return (reader, updates);
         }
-        let query = EventQuery {
-            topics,
-            namespace: Some(self.config.scope.namespace.clone()),
-            index,
-            from_now: false,
-        };
-        reader.spawn(stream::read(
-            self.client.clone(),
-            query,
-            sender,
-            self.status.clone(),
-        ));
+        let (client, config) = (self.client.clone(), Arc::clone(&self.config));
+        reader.spawn(StreamReader::new(client, config, sender, self.status.clone()).run());
         (reader, updates)
     }
 
     /// Returns `false` if the outcome is unknown. The follower must then restart from the recorded cursor.
     async fn complete_proposal(&self, follower: &mut Follower, outcomes: Option<Outcomes>) -> bool {
         match outcomes {
-            Some(Ok(outcomes)) => follower.complete_proposal(Some(outcomes)),
+            Some(Ok(outcomes)) => {
+                self.status.update(|it| it.store_problem.clear());
+                follower.complete_proposal(Some(outcomes));
+            }
             Some(Err(ProposeError::Unknown { .. } | ProposeError::Stopped { .. })) | None => {
                 return false;
             }
             Some(Err(error)) => {
                 warn_rarely!(error.code(), %error, "cannot store events of Nomad on the timeline yet; retrying");
+                let problem = format!("cannot store events on the timeline: {error}");
+                self.status.update(|it| it.store_problem = problem);
                 follower.complete_proposal(None);
                 sleep(CHECK_INTERVAL).await;
             }
@@ -295,9 +299,10 @@ impl Driver {
         schedule: &mut Schedule,
     ) -> bool {
         match response {
+            Response::Lists(Ok(_)) if !schedule.accepts_lists() => follower.request_comparison(),
             Response::Lists(Ok(mut lists)) => {
                 let error = lists.error.take();
-                self.record_comparison(&lists);
+                self.record_comparison(&lists, error.is_none());
                 match follower.compare(lists.listings, &self.replica.state()) {
                     Comparison::ClusterReset => return true,
                     Comparison::Missed(missed) if missed.is_empty() => {}
@@ -323,8 +328,12 @@ impl Driver {
                         warn!(%error, "Nomad sent an invalid object");
                     }
                 }
+                follower.on_objects_read(rest.first());
                 match error {
-                    Some(error) => self.handle_error(follower, &error, schedule),
+                    Some(error) => {
+                        follower.stop_waiting();
+                        self.handle_error(follower, &error, schedule);
+                    }
                     None if rest.is_empty() => {}
                     None => {
                         requests.spawn(read_objects(self.client.clone(), rest));
@@ -337,7 +346,7 @@ impl Driver {
     }
 
     /// Updates the status after a comparison. Logs what cannot be listed, but only when it changes.
-    fn record_comparison(&self, lists: &Listings) {
+    fn record_comparison(&self, lists: &Listings, is_complete: bool) {
         let before = self.status.read();
         let topics = &lists.unlisted_topics;
         if *topics != before.unlisted_topics && !topics.is_empty() {
@@ -355,6 +364,9 @@ impl Driver {
         }
         self.status.update(|it| {
             it.comparisons += 1;
+            if is_complete {
+                it.list_problem.clear();
+            }
             it.unlisted_topics.clone_from(topics);
             it.hidden_namespaces = namespaces;
         });
@@ -376,87 +388,73 @@ impl Driver {
     fn handle_error(&self, follower: &mut Follower, error: &Error, schedule: &mut Schedule) {
         let error = error_chain(error);
         warn_rarely!(error, error, "cannot list Nomad's objects");
-        self.status.update(|it| it.problem = error);
+        self.status.update(|it| it.list_problem = error);
         follower.request_comparison();
         schedule.retry();
     }
 }
 
-/// When to compare the lists with the state.
-struct Schedule {
-    /// The last comparison, or the earliest retry after a failure.
-    at: Instant,
-    every: Duration,
-    retry_delay: Duration,
-    has_failed: bool,
+fn now() -> Timestamp {
+    Timestamp::from(SystemTime::now())
 }
 
-impl Schedule {
-    fn new(every: Duration) -> Schedule {
-        Schedule {
-            at: Instant::now(),
-            every,
-            retry_delay: LIST_RETRY_DELAY,
-            has_failed: false,
-        }
-    }
-
-    fn is_due(&self, is_needed: bool) -> bool {
-        let now = Instant::now();
-        (is_needed && self.at <= now) || self.at + self.every <= now
-    }
-
-    fn start(&mut self) {
-        self.at = Instant::now();
-        if !std::mem::take(&mut self.has_failed) {
-            self.retry_delay = LIST_RETRY_DELAY;
-        }
-    }
-
-    fn retry(&mut self) {
-        self.has_failed = true;
-        self.at = Instant::now() + self.retry_delay;
-        self.retry_delay = (self.retry_delay * 2).min(self.every.max(LIST_RETRY_DELAY));
-    }
-}
-
-fn handle_update(follower: &mut Follower, update: StreamUpdate) {
+fn handle_update(follower: &mut Follower, schedule: &mut Schedule, update: StreamUpdate) {
     match update {
-        StreamUpdate::Opened(index) => follower.on_stream_opened(index),
+        StreamUpdate::Opening(coverage, reply) => {
+            let _ = reply.send(follower.start_index(&coverage));
+        }
+        StreamUpdate::Opened(coverage, index) => {
+            schedule.unsettle();
+            follower.on_streams_opened(coverage, index, now());
+        }
         StreamUpdate::Frame(frame) => follower.receive(frame),
-        StreamUpdate::Idle => follower.on_stream_idle(),
-        StreamUpdate::FrameSkipped => follower.request_comparison(),
+        StreamUpdate::Settled => {
+            schedule.settle();
+            follower.on_streams_settled();
+        }
+        StreamUpdate::FrameSkipped => {
+            // Lists that were requested earlier lack the frame's changes.
+            schedule.outdate_lists();
+            follower.on_frame_skipped(now());
+        }
+        StreamUpdate::Closed => schedule.unsettle(),
+        StreamUpdate::Refused => {
+            schedule.settle();
+            follower.on_streams_refused();
+        }
     }
 }
 
-/// Reads a batch of objects with concurrent requests. On an error, returns the objects read so far.
+/// Reads a batch of objects with concurrent requests, and keeps their order. On an error, returns the objects read so far.
 async fn read_objects(client: Client, mut missed: Vec<MissedObject>) -> Response {
     let rest = missed.split_off(missed.len().min(READ_BATCH_MAX));
-    let mut missed = missed.into_iter();
+    let mut missed = missed.into_iter().enumerate();
     let mut reads = JoinSet::new();
-    let mut objects = Vec::new();
+    let mut objects = BTreeMap::new();
     let mut forbidden = BTreeSet::new();
     let error = loop {
         while reads.len() < CONCURRENT_READS_MAX
-            && let Some(mut next) = missed.next()
+            && let Some((at, mut next)) = missed.next()
         {
             if let Some(json) = next.json.take() {
-                objects.push((next, json));
+                objects.insert(at, (next, json));
                 continue;
             }
             let client = client.clone();
             reads.spawn(async move {
                 let json = read_object(&client, next.kind, &next.namespace, &next.key).await;
-                (next, json)
+                (at, next, json)
             });
         }
         match reads.join_next().await {
             None => break None,
-            Some(Ok((read, Ok(Some(json))))) => objects.push((read, json)),
-            Some(Ok((read, Err(Error::Status { status: 403, .. })))) => {
+            Some(Ok((at, read, Ok(Some(json))))) => {
+                objects.insert(at, (read, json));
+            }
+            Some(Ok((_, read, Err(Error::Status { status: 403, .. })))) => {
                 forbidden.insert(read.kind.topic);
             }
-            Some(Ok((_, Err(error)))) => break Some(error),
+            Some(Ok((_, _, Err(error)))) => break Some(error),
             // The object was deleted since it was listed.
             Some(_) => {}
         }
@@ -468,7 +466,7 @@ async fn read_objects(client: Client, mut missed: Vec<MissedObject>) -> Response
         );
     }
     Response::Objects {
-        objects,
+        objects: objects.into_values().collect(),
         rest,
         error,
     }

@@ -85,6 +85,21 @@ impl Fixture {
         events
     }
 
+    async fn gap_reasons(&self) -> Vec<Value> {
+        let events = self.events().await.into_iter();
+        let gaps = events.filter(|event| event["Type"] == "GapDetected");
+        gaps.map(|it| it["Payload"]["Gap"]["Reason"].clone())
+            .collect()
+    }
+
+    /// Follows the cluster until the first comparison has stored its namespace.
+    async fn follow_compared(&self) -> FollowerTask {
+        let follower = self.follow(NEVER);
+        self.until_exists("Namespace", "", "default", true).await;
+        until("a comparison", || follower.status().read().comparisons > 0).await;
+        follower
+    }
+
     /// The event of an entry.
     fn entry(&self, topic: &str, namespace: &str, key: &str) -> Option<Value> {
         let state = self.replica.state();
@@ -678,6 +693,8 @@ async fn each_event_is_stored_once_despite_restarts_and_broken_streams() {
     }
     follower.stop().await;
     let events = fixture.events().await;
+    let events = events.iter().filter(|event| event["Topic"] != "Namespace");
+    let events: Vec<&Value> = events.collect();
     let mut origins: Vec<u64> = events
         .iter()
         .map(|event| event["Payload"]["OriginIndex"].as_u64().unwrap())
@@ -719,6 +736,7 @@ async fn recreated_cluster_is_followed_from_its_beginning() {
         .until_exists("Allocation", "default", "old-4", false)
         .await;
     assert_eq!(fixture.replica.state().entries_len(), 2);
+    assert_eq!(fixture.gap_reasons().await, ["indexes_restarted"]);
     follower.stop().await;
 }
 
@@ -748,4 +766,88 @@ async fn rejected_event_stream_falls_back_to_comparisons() {
     })
     .await;
     follower.stop().await;
+}
+
+#[tokio::test]
+async fn missed_changes_precede_buffered_events_in_nomads_order_with_their_times() {
+    let fixture = Fixture::new().await;
+    let deployment = |key: &str, event_type, seconds: i64| {
+        let fields = json!({ "ModifyTime": seconds * 1_000_000_000 });
+        (fixture.nomad).put_object("Deployment", event_type, "default", key, fields);
+    };
+    deployment("z-failed", None, 1_700_000_000);
+    deployment("m-cancelled", None, 1_700_000_001);
+    deployment(
+        "a-successful",
+        Some("DeploymentStatusUpdate"),
+        1_700_000_002,
+    );
+    let follower = fixture.follow(NEVER);
+    (fixture.until_exists("Deployment", "default", "a-successful", true)).await;
+    follower.stop().await;
+    let mut events = fixture.events().await;
+    events.retain(|event| event["Topic"] != "Namespace");
+    let keys: Vec<_> = events.iter().map(|event| &event["Key"]).collect();
+    assert_eq!(keys, ["z-failed", "m-cancelled", "a-successful"]);
+    assert_eq!(events[0]["Time"], "2023-11-14T22:13:20.000000Z");
+}
+
+#[tokio::test]
+async fn emptied_buffer_is_one_gap_for_all_followers_and_only_after_a_change() {
+    let fixture = Fixture::new().await;
+    let nomad = &fixture.nomad;
+    nomad.set_allocation("aa-1", "web", "server", "pending");
+    let follower = fixture.follow_compared().await;
+    fixture.until_stored("aa-1").await;
+    let compared = follower.status().read().comparisons;
+    nomad.restart_server();
+    until("another comparison", || {
+        follower.status().read().comparisons > compared
+    })
+    .await;
+    assert_eq!(fixture.gap_reasons().await, [Value::Null; 0]);
+
+    nomad.put_object("Job", None, "default", "web", json!({}));
+    nomad.restart_server();
+    fixture.until_exists("Job", "default", "web", true).await;
+    follower.stop().await;
+    // The next follower finds the same empty buffer.
+    let follower = fixture.follow_compared().await;
+    nomad.set_allocation("aa-1", "web", "server", "running");
+    fixture.until_stored("aa-1").await;
+    follower.stop().await;
+    assert_eq!(fixture.gap_reasons().await, ["stream_interrupted"]);
+}
+
+#[tokio::test]
+async fn oversized_frame_is_one_gap_although_nomad_repeats_it() {
+    let fixture = Fixture::new().await;
+    let nomad = &fixture.nomad;
+    nomad.set_allocation("aa-1", "web", "server", "pending");
+    let follower = fixture.follow_compared().await;
+    fixture.until_stored("aa-1").await;
+    nomad.send_oversized_frame();
+    until("the gap", || follower.status().read().gaps > 0).await;
+    nomad.close_streams();
+    nomad.set_allocation("aa-1", "web", "server", "running");
+    fixture.until_stored("aa-1").await;
+    follower.stop().await;
+    assert_eq!(fixture.gap_reasons().await, ["frame_too_large"]);
+}
+
+#[tokio::test]
+async fn events_that_arrive_after_a_newer_comparison_are_a_gap() {
+    let fixture = Fixture::new().await;
+    let nomad = &fixture.nomad;
+    nomad.faults.reject_events.store(true, Ordering::Relaxed);
+    let follower = fixture.follow(Duration::from_millis(300));
+    fixture.until_exists("Namespace", "", "default", true).await;
+    nomad.set_allocation("aa-1", "web", "server", "pending");
+    nomad.set_allocation("aa-1", "web", "server", "running");
+    fixture.until_stored("aa-1").await;
+    nomad.faults.reject_events.store(false, Ordering::Relaxed);
+    until("the gap", || follower.status().read().gaps > 0).await;
+    assert_eq!(follower.status().read().problem, "");
+    follower.stop().await;
+    assert_eq!(fixture.gap_reasons().await, ["stream_late"]);
 }

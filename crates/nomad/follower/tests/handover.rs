@@ -73,6 +73,7 @@ const SERVICE: &[u8] = br#"{"ID":"s-1"}"#;
 fn service_list(index: u64, modify_index: u64) -> Vec<Listing> {
     let listed = ListedObject {
         modify_index,
+        create_index: 0,
         json: Some(Bytes::from_static(SERVICE)),
     };
     vec![Listing {
@@ -116,7 +117,7 @@ fn outdated_list_does_not_restore_deleted_object() {
     let mut timeline = Timeline::new();
     let mut follower = timeline.follower(1);
     timeline.follow(&mut follower, 5, "ServiceRegistration");
-    follower.start_listing(&timeline.machine.view());
+    follower.start_listing(&timeline.machine.view(), Timestamp::default());
     timeline.follow(&mut follower, 6, "ServiceDeregistration");
     // Index 8 is a new registration after the deletion.
     for (modify_index, is_new) in [(5, false), (8, true)] {
@@ -140,7 +141,7 @@ fn object_missing_in_unlisted_namespace_is_not_deleted() {
         let mut lists = service_list(9, 5);
         lists[0].objects.clear();
         lists[0].indexes = [(namespace.to_owned(), 9)].into();
-        follower.start_listing(&timeline.machine.view());
+        follower.start_listing(&timeline.machine.view(), Timestamp::default());
         let comparison = follower.compare(lists, &timeline.machine.view());
         assert_eq!(comparison, Comparison::Missed(Vec::new()));
         assert_eq!(timeline.proposal(&mut follower).is_some(), is_deleted);
@@ -152,12 +153,12 @@ fn only_list_requested_after_last_event_reveals_cluster_reset() {
     let mut timeline = Timeline::new();
     let mut follower = timeline.follower(1);
     timeline.follow(&mut follower, 5, "ServiceRegistration");
-    follower.start_listing(&timeline.machine.view());
+    follower.start_listing(&timeline.machine.view(), Timestamp::default());
     timeline.follow(&mut follower, 6, "ServiceRegistration");
     let comparison = follower.compare(service_list(5, 5), &timeline.machine.view());
     assert_eq!(comparison, Comparison::Missed(Vec::new()));
     // This list was requested after the event with index 6, so its index can only be lower in another cluster.
-    follower.start_listing(&timeline.machine.view());
+    follower.start_listing(&timeline.machine.view(), Timestamp::default());
     let comparison = follower.compare(service_list(5, 5), &timeline.machine.view());
     assert_eq!(comparison, Comparison::ClusterReset);
 }

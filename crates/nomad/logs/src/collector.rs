@@ -337,13 +337,18 @@ impl Collector {
     ) -> JoinSet<()> {
         let mut watchers = JoinSet::new();
         if let Some(sidecar) = &self.sidecar {
-            watchers.spawn(sidecar.clone().watch(self.config.alloc_dir.clone(), sender));
+            // A lower index than before the restart would look like a restored cluster.
+            let known = self.tracker.allocations().values();
+            let index = known.map(|it| it.modify_index).max().unwrap_or_default() + 1;
+            let alloc_dir = self.config.alloc_dir.clone();
+            watchers.spawn(sidecar.clone().watch(alloc_dir, index, sender));
             return watchers;
         }
         let (id, every) = (self.node.id.clone(), self.config.refresh.0);
         let is_streaming = streaming.subscribe();
         watchers.spawn(watch_events(
             self.events.clone(),
+            self.nomad.clone(),
             id.clone(),
             sender.clone(),
             streaming,

@@ -95,10 +95,14 @@ impl Sidecar {
         self.allocation(&tasks, index)
     }
 
-    /// Sends an update with all tasks that have log files, at regular intervals.
-    pub(crate) async fn watch(self, alloc_dir: PathBuf, updates: mpsc::Sender<AllocationUpdate>) {
+    /// Sends an update with all tasks that have log files, at regular intervals. Their indexes begin at `index`.
+    pub(crate) async fn watch(
+        self,
+        alloc_dir: PathBuf,
+        mut index: u64,
+        updates: mpsc::Sender<AllocationUpdate>,
+    ) {
         let mut known = Vec::new();
-        let mut index = 1;
         loop {
             let update = match self.find_tasks(&alloc_dir, index) {
                 Ok(mut allocation) => {

@@ -12,8 +12,10 @@ use tracing::info;
 
 /// Shortest delay between two lists while there is no event stream, and lists are the only source.
 const LIST_DELAY: Duration = Duration::from_millis(500);
-/// Time limit for the first line of an event stream.
-const FIRST_LINE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Duration of a blocking query for the namespaces. Every node sends them, and Nomad reports a new one immediately.
+const NAMESPACES_WAIT: Duration = Duration::from_secs(60);
+/// Time limit for the namespaces before a stream is opened.
+const NAMESPACES_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// News about the allocations of the node.
 #[derive(Debug)]
@@ -28,9 +30,11 @@ pub(crate) enum AllocationUpdate {
     Failed(String),
 }
 
-/// Reads the event stream, and reopens it whenever it ends. `is_streaming` shows whether a stream is open.
+/// Reads the event stream of `client`. Reopens it whenever it ends, and when `nomad` has other namespaces: Nomad does
+/// not add new ones to an open stream. `is_streaming` shows whether a stream is open; each update of it causes a list.
 pub(crate) async fn watch_events(
     client: Client,
+    nomad: Client,
     node_id: String,
     updates: mpsc::Sender<AllocationUpdate>,
     is_streaming: watch::Sender<bool>,
@@ -38,6 +42,9 @@ pub(crate) async fn watch_events(
     let mut index = 0;
     let mut delay = RetryDelay::default();
     loop {
+        // After a failure, the first successful request for the namespaces reopens the stream.
+        let namespaces = timeout(NAMESPACES_TIMEOUT, nomad.namespaces()).await;
+        let namespaces = namespaces.ok().and_then(Result::ok).unwrap_or_default();
         let query = EventQuery {
             topics: vec!["Allocation".into()],
             namespace: Some("*".into()),
@@ -45,8 +52,8 @@ pub(crate) async fn watch_events(
             // The list contains all earlier changes.
             from_now: index == 0,
         };
-        let ended = match open_stream(&client, &query).await {
-            Ok((mut stream, first)) => {
+        let ended = match client.accepted_events(&query).await {
+            Ok(stream) => {
                 info!(address = stream.address(), "reading Nomad's event stream");
                 delay.reset();
                 is_streaming.send_replace(true);
@@ -54,7 +61,10 @@ pub(crate) async fn watch_events(
                 if updates.send(AllocationUpdate::StreamOpened).await.is_err() {
                     return;
                 }
-                read_stream(&mut stream, first, &node_id, &updates, &mut index).await
+                tokio::select! {
+                    ended = read_stream(stream, &node_id, &updates, &is_streaming, &mut index) => ended,
+                    _ = nomad.changed_namespaces(&namespaces, NAMESPACES_WAIT) => Ok(()),
+                }
             }
             Err(error) => Err(error),
         };
@@ -75,31 +85,20 @@ pub(crate) async fn watch_events(
     }
 }
 
-/// Opens an event stream and reads its first line, because Nomad can reject a request by ending the stream.
-async fn open_stream(
-    client: &Client,
-    query: &EventQuery,
-) -> Result<(EventStream, Option<Message>), Error> {
-    let mut stream = client.events(query).await?;
-    // Versions before 1.1.1 send no line until there is an event.
-    let first = timeout(FIRST_LINE_TIMEOUT, stream.next()).await;
-    match first {
-        Ok(first) => first.map(|first| (stream, first)),
-        Err(_) => Ok((stream, None)),
-    }
-}
-
 async fn read_stream(
-    stream: &mut EventStream,
-    first: Option<Message>,
+    mut stream: EventStream,
     node_id: &str,
     updates: &mpsc::Sender<AllocationUpdate>,
+    is_streaming: &watch::Sender<bool>,
     index: &mut u64,
 ) -> Result<(), Error> {
     let finder = memmem::Finder::new(node_id);
-    let mut next = first;
-    loop {
-        if let Some(Message::Frame(frame)) = next {
+    while let Some(message) = stream.next().await? {
+        if let Message::FrameTooLarge { .. } = message {
+            // Only a list reveals its changes.
+            is_streaming.send_replace(true);
+        }
+        if let Message::Frame(frame) = message {
             for event in &frame.events {
                 // Most events are about other nodes. Skip them without parsing the payload.
                 if finder.find(&event.payload).is_none() {
@@ -120,11 +119,8 @@ async fn read_stream(
             // The next stream starts with this frame again, since more frames may have its index.
             *index = frame.index;
         }
-        next = stream.next().await?;
-        if next.is_none() {
-            return Ok(());
-        }
     }
+    Ok(())
 }
 
 /// Lists all allocations of the node, at the interval `every`. Without an event stream, it uses blocking queries to list

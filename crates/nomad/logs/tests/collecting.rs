@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use nomad::Nomad;
 use tempfile::TempDir;
-use tidings_logs::{Collector, CollectorStatus, Config, Error, Layout, TimeSpan};
+use tidings_logs::{Collector, CollectorStatus, Config, Error, Layout, Sidecar, TimeSpan};
 use tidings_vector_config::OptionalField;
 use tokio::sync::oneshot;
 use tokio::task::LocalSet;
@@ -165,6 +165,52 @@ async fn configuration_without_tasks_has_placeholder() {
         running.stop().await;
     };
     LocalSet::new().run_until(test).await;
+}
+
+#[tokio::test]
+async fn tasks_of_a_new_namespace_are_found_before_the_next_list() {
+    let test = async {
+        let node = Node::new().await;
+        let running = node.start(Config {
+            refresh: TimeSpan(Duration::from_secs(3600)),
+            ..node.config()
+        });
+        // Lists follow the start of a stream, so only the later allocations need its events.
+        for (namespace, first) in [("default", 0), ("team", 3)] {
+            let fields = serde_json::json!({});
+            (node.nomad).put_object("Namespace", None, "", namespace, fields);
+            for id in (first..first + 3).map(|number| format!("aa-{number}")) {
+                (node.nomad).set_allocation_in(namespace, &id, "web", "server", "running");
+                until(&id, || node.configuration().contains(&id)).await;
+            }
+        }
+        running.stop().await;
+    };
+    LocalSet::new().run_until(test).await;
+}
+
+/// An index that falls would be reported as the restore of a Nomad snapshot.
+#[tokio::test]
+async fn restarted_sidecar_continues_its_indexes() {
+    let node = Node::new().await;
+    let shared = node.path("alloc").join("aa-1/alloc");
+    let mut indexes = Vec::new();
+    for task in ["first", "second"] {
+        let variable = |name: &str| match name {
+            "NOMAD_ALLOC_DIR" => Some(shared.display().to_string()),
+            _ => Some("aa-1".to_owned()),
+        };
+        let sidecar = Sidecar::from_variables(variable).unwrap();
+        let collector = Collector::sidecar(node.config(), sidecar).unwrap();
+        node.log("aa-1", task, 0, "line\n");
+        let is_found = until(task, || node.configuration().contains(task));
+        collector.run(is_found).await.unwrap();
+        let saved = fs::read(node.path("data").join("collector.json")).unwrap();
+        let saved: serde_json::Value = serde_json::from_slice(&saved).unwrap();
+        let index = &saved["tracker"]["allocations"]["aa-1"]["modify_index"];
+        indexes.push(index.as_u64().unwrap());
+    }
+    assert!(indexes[1] > indexes[0] + 1, "{indexes:?}");
 }
 
 #[tokio::test]

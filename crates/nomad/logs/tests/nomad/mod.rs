@@ -155,6 +155,18 @@ impl Nomad {
 
     /// Adds an allocation with one task, or changes its status. Sends an event.
     pub fn set_allocation(&self, id: &str, job: &str, task: &str, client_status: &str) {
+        self.set_allocation_in("default", id, job, task, client_status);
+    }
+
+    /// Like [`Nomad::set_allocation`], in any namespace.
+    pub fn set_allocation_in(
+        &self,
+        namespace: &str,
+        id: &str,
+        job: &str,
+        task: &str,
+        client_status: &str,
+    ) {
         let mut state = self.state.lock();
         state.index += 1;
         let index = state.index;
@@ -163,6 +175,7 @@ impl Nomad {
             None => {
                 let mut new = state.template.clone();
                 new["ID"] = id.into();
+                new["Namespace"] = namespace.into();
                 new["JobID"] = job.into();
                 new["Job"]["ID"] = job.into();
                 new["Name"] = format!("{job}.app[0]").into();
@@ -182,7 +195,7 @@ impl Nomad {
         state.allocations.insert(id.to_owned(), allocation.clone());
         // Events omit the job.
         allocation.as_object_mut().unwrap().remove("Job");
-        let event = json!({ "Topic": "Allocation", "Type": "AllocationUpdated", "Key": id, "Namespace": "default",
+        let event = json!({ "Topic": "Allocation", "Type": "AllocationUpdated", "Key": id, "Namespace": namespace,
             "FilterKeys": [job, ""], "Index": index, "Payload": { "Allocation": allocation } });
         state.push_frame(index, &[event]);
         drop(state);
@@ -254,6 +267,17 @@ impl Nomad {
         self.changed.send_replace(index);
     }
 
+    /// Sends a line that exceeds the size limit of clients.
+    pub fn send_oversized_frame(&self) {
+        let mut state = self.state.lock();
+        state.index += 1;
+        let index = state.index;
+        let line = "x".repeat(tidings_nomad_client::LINE_BYTES_MAX + 1);
+        state.frames.push_back((index, line.into()));
+        drop(state);
+        self.changed.send_replace(index);
+    }
+
     /// Raft index of the latest change.
     pub fn index(&self) -> u64 {
         self.state.lock().index
@@ -300,6 +324,12 @@ impl Nomad {
 }
 
 impl State {
+    fn namespaces(&self) -> Vec<String> {
+        let created = self.others.keys().filter(|(topic, _)| topic == "Namespace");
+        let created = created.map(|(_, name)| name.clone());
+        created.chain(["default".to_owned()]).collect()
+    }
+
     fn push_frame(&mut self, index: u64, events: &[Value]) {
         let frame = json!({ "Index": index, "Events": events }).to_string();
         self.frames.push_back((index, frame.into()));
@@ -537,6 +567,8 @@ async fn stream(
     if faults.reject_events.load(Ordering::Relaxed) {
         return socket.shutdown().await;
     }
+    // A stream for all namespaces has those that exist now.
+    let existing = state.lock().namespaces();
     socket.write_all(b"{}\n").await?;
     // If the requested index is after the newest frame, the stream starts with the newest frame.
     let newest = state.lock().frames.back().map(|(index, _)| *index);
@@ -551,10 +583,14 @@ async fn stream(
                 .cloned()
                 .collect()
         };
+        let selected = match &namespace {
+            Some(namespace) => Some(std::slice::from_ref(namespace)),
+            None => (state.lock().namespaces() != existing).then_some(&existing[..]),
+        };
         for (index, frame) in frames {
             // All frames of this index are in `frames`, since they are added together.
             next = index + 1;
-            let Some(frame) = select_events(&frame, namespace.as_deref()) else {
+            let Some(frame) = select_events(&frame, selected) else {
                 continue;
             };
             socket.write_all(frame.as_bytes()).await?;
@@ -567,13 +603,15 @@ async fn stream(
     }
 }
 
-/// The events of a frame that belong to a namespace or to none. `None` if there are none.
-fn select_events(frame: &Arc<str>, namespace: Option<&str>) -> Option<Arc<str>> {
-    let Some(namespace) = namespace else {
+/// The events of a frame that belong to these namespaces or to none. `None` if there are none.
+fn select_events(frame: &Arc<str>, namespaces: Option<&[String]>) -> Option<Arc<str>> {
+    let Some(namespaces) = namespaces else {
         return Some(Arc::clone(frame));
     };
     let mut selected: Value = serde_json::from_str(frame).unwrap();
     let events = selected["Events"].as_array_mut().unwrap();
-    events.retain(|event| event["Namespace"] == "" || event["Namespace"] == namespace);
+    events.retain(|event| {
+        event["Namespace"] == "" || namespaces.iter().any(|it| event["Namespace"] == *it)
+    });
     (!events.is_empty()).then(|| selected.to_string().into())
 }

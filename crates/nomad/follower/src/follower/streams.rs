@@ -1,0 +1,255 @@
+//! Tracks the open event streams: drops repeated events, and suspects a gap until a frame disproves it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tidings_event::Timestamp;
+use tidings_nomad_client::Frame;
+
+use super::{Follower, SCALED_JOBS_MAX};
+use crate::change::Change;
+use crate::coverage::{Coverage, CoverageRecord, LostPart, Part};
+use crate::cursor::{EventPosition, StreamPosition};
+use crate::gap::{Gap, GapReason};
+use crate::scaling;
+
+/// Maximum number of suspected gaps. Further ones extend the latest.
+const GAPS_MAX: usize = 16;
+/// Maximum number of unreadable parts to remember, so that they fit into a record. Beyond this, the oldest ones count
+/// as new when they become readable again.
+const LOST_PARTS_MAX: usize = 256;
+
+/// The streams that were opened together.
+#[derive(Debug, Default)]
+pub(super) struct OpenStreams {
+    /// The requested index, until it is known whether the stream starts with it.
+    expected_index: Option<u64>,
+    is_single: bool,
+    /// Whether a reported gap follows the last received frame, so that the streams may repeat an oversized frame.
+    may_repeat_gap: bool,
+    /// The lowest index of a frame.
+    pub first_index: Option<u64>,
+    /// The latest event, and that of each part. Streams may start with events that were received before.
+    overall: StreamPosition,
+    parts: BTreeMap<Part, StreamPosition>,
+}
+
+impl Follower {
+    /// The index from which these streams must be requested. A single stream continues with the last received index,
+    /// since more events may have it. Otherwise, 0 requests Nomad's whole buffer.
+    pub(crate) fn start_index(&self, coverage: &Coverage) -> u64 {
+        let is_same = (self.coverage.as_ref()).is_none_or(|it| it.coverage == *coverage);
+        if !is_same || coverage.subscriptions.len() > 1 {
+            return 0;
+        }
+        let parts = self.received.parts.iter();
+        let streamed = parts.filter(|(part, _)| self.streamed.contains(part));
+        streamed.fold(self.received.shared().index, |lowest, (_, position)| {
+            lowest.min(position.index)
+        })
+    }
+
+    /// Raft index up to which all events were received, or reported as missed. 0 at the very beginning.
+    pub(super) fn complete_index(&self) -> u64 {
+        self.received.last.index.max(self.cursor.checked_index)
+    }
+
+    /// Handles newly opened streams, which were requested from `index`.
+    pub(crate) fn on_streams_opened(&mut self, coverage: Coverage, index: u64, now: Timestamp) {
+        self.streams = OpenStreams {
+            expected_index: Some(index),
+            is_single: coverage.subscriptions.len() == 1,
+            may_repeat_gap: self.cursor.checked_index > self.received.last.index,
+            ..OpenStreams::default()
+        };
+        for gap in &mut self.cursor.gaps {
+            gap.is_open &= gap.to_index.is_none();
+            if gap.is_open {
+                gap.to = now;
+            }
+        }
+        let reason = self.interruption.replace(GapReason::StreamInterrupted);
+        let (reason, from_index) = (
+            reason.unwrap_or(GapReason::FollowerAway),
+            self.complete_index(),
+        );
+        if from_index > 0 {
+            self.suspect(Gap::new(reason, from_index, self.cursor.time, now));
+        }
+        self.change_coverage(coverage, now);
+        self.awaits_comparison = from_index == 0 || !self.cursor.gaps.is_empty();
+    }
+
+    /// Handles streams that had the time to send their first frame.
+    pub(crate) fn on_streams_settled(&mut self) {
+        if let Some(expected) = self.streams.expected_index.take() {
+            self.needs_comparison |= self.streams.first_index != Some(expected);
+        }
+        self.needs_comparison |= self.awaits_comparison;
+    }
+
+    /// Handles that the token may not read any stream.
+    pub(crate) fn on_streams_refused(&mut self) {
+        self.interruption = Some(GapReason::PermissionDenied);
+    }
+
+    /// Handles a frame that exceeded the size limit, and whose index is unknown.
+    pub(crate) fn on_frame_skipped(&mut self, now: Timestamp) {
+        self.needs_comparison = true;
+        // Otherwise, the stream repeats an old frame, or begins within a suspected gap.
+        let last = self.received.last.index;
+        if self.streams.overall.index >= last
+            && !(std::mem::take(&mut self.streams.may_repeat_gap)
+                && last < self.cursor.checked_index)
+        {
+            let (from_index, from) = (self.complete_index(), self.cursor.time);
+            self.suspect(Gap::new(GapReason::FrameTooLarge, from_index, from, now));
+            self.awaits_comparison = true;
+        }
+    }
+
+    /// Handles a frame of a stream.
+    pub fn receive(&mut self, frame: Frame) {
+        let index = frame.index;
+        let first_index = self.streams.first_index.get_or_insert(index);
+        *first_index = index.min(*first_index);
+        if !self.cursor.gaps.is_empty() {
+            self.cursor.gaps.retain_mut(|gap| gap.remains_after(index));
+            self.awaits_comparison &= !self.cursor.gaps.is_empty();
+        }
+        for event in frame.events {
+            let part = Part::new(&event.topic, &event.namespace);
+            let in_part = self.streams.parts.entry(part.clone()).or_default();
+            *in_part = in_part.next(index);
+            self.streams.overall = self.streams.overall.next(index);
+            let position = EventPosition {
+                part,
+                in_part: *in_part,
+                overall: self.streams.overall,
+                is_ordered: self.streams.is_single,
+            };
+            if self.was_received(&position) {
+                self.status.update(|it| it.repeated += 1);
+                continue;
+            }
+            self.received.advance(&position, &self.streamed);
+            if let Some(job) = scaling::scaled_job(&event)
+                && self.scaled_jobs.len() < SCALED_JOBS_MAX
+            {
+                self.scaled_jobs.insert((event.namespace.clone(), job));
+            }
+            self.queue
+                .push(Change::from_event(event, position, &self.scope));
+        }
+        if self.streams.is_single {
+            // The stream has passed the deletion of these objects, and sends no older events of them.
+            self.silently_deleted.retain(|_, deleted| *deleted >= index);
+        }
+    }
+
+    fn was_received(&self, event: &EventPosition) -> bool {
+        match (self.received.parts.get(&event.part), &self.coverage) {
+            (Some(position), _) => event.in_part <= *position,
+            // Before 1.9.6, a stream for `*` also has namespaces that were deleted earlier, or created later.
+            (None, Some(record)) if !self.streamed.contains(&event.part) => {
+                event.overall.index <= record.index
+            }
+            (None, _) => event.overall <= self.received.shared(),
+        }
+    }
+
+    /// Adds a gap, unless it is suspected already.
+    pub(super) fn suspect(&mut self, mut gap: Gap) {
+        let gaps = &mut self.cursor.gaps;
+        let is_same = |it: &Gap| (it.from_index, &it.parts) == (gap.from_index, &gap.parts);
+        if gaps.iter().any(is_same) {
+            return;
+        }
+        if gaps.len() >= GAPS_MAX
+            && let Some(latest) = gaps.pop()
+        {
+            gap = gap.merge(latest);
+        }
+        gaps.push(gap);
+    }
+
+    /// Remembers the position of each part that the streams lose, and rewinds each part that they gain.
+    fn change_coverage(&mut self, coverage: Coverage, now: Timestamp) {
+        let before = self.coverage.take_if(|it| it.coverage != coverage);
+        if self.coverage.is_some() {
+            return;
+        }
+        let streamed_before = std::mem::replace(&mut self.streamed, coverage.parts());
+        let mut record = CoverageRecord {
+            coverage,
+            index: self.received.last.index,
+            time: now,
+            lost: BTreeMap::new(),
+        };
+        if let Some(mut before) = before {
+            let gained = self.streamed.difference(&streamed_before).cloned();
+            self.rewind(gained.collect(), &mut before, &record);
+            record.lost = self.add_lost_parts(before.lost, &streamed_before);
+            for progress in [&mut self.received, &mut self.cursor.stored] {
+                (progress.parts).retain(|part, _| self.streamed.contains(part));
+            }
+            // Events of the previous streams imply nothing about the gained parts.
+            let proposed = self.proposal.iter_mut().flat_map(|it| &mut it.changes);
+            let changes = proposed.map(|(change, _)| change);
+            for change in changes.chain(self.queue.streamed_mut()) {
+                if let Some(position) = &mut change.position {
+                    position.is_ordered = false;
+                }
+            }
+        }
+        self.coverage = Some(record);
+        self.is_coverage_unsaved = true;
+    }
+
+    /// Lets gained parts continue after their last event, and suspects a gap since then.
+    fn rewind(&mut self, gained: Vec<Part>, before: &mut CoverageRecord, now: &CoverageRecord) {
+        let mut gaps = BTreeMap::<_, BTreeSet<Part>>::new();
+        for part in gained {
+            let created = now.coverage.namespaces.get(part.namespace());
+            let created = created.copied().unwrap_or_default();
+            let is_new = !before.coverage.namespaces.contains_key(part.namespace());
+            let lost = before.lost.remove(&part);
+            let start = match lost {
+                Some(lost) if lost.index >= created => {
+                    (GapReason::PermissionDenied, lost.index, lost.time)
+                }
+                _ if is_new && created > before.index => {
+                    (GapReason::StreamExtended, created, Some(before.time))
+                }
+                _ => (GapReason::StreamExtended, 0, None),
+            };
+            let position = lost.map(|it| it.position).unwrap_or_default();
+            for progress in [&mut self.received, &mut self.cursor.stored] {
+                progress.parts.entry(part.clone()).or_insert(position);
+            }
+            gaps.entry(start).or_default().insert(part);
+        }
+        for ((reason, from_index, from), parts) in gaps {
+            let gap = Gap::new(reason, from_index, from, now.time);
+            self.suspect(Gap { parts, ..gap });
+        }
+    }
+
+    fn add_lost_parts(
+        &self,
+        lost: BTreeMap<Part, LostPart>,
+        streamed_before: &BTreeSet<Part>,
+    ) -> BTreeMap<Part, LostPart> {
+        let mut lost: Vec<_> = lost.into_iter().collect();
+        for part in streamed_before.difference(&self.streamed) {
+            let position = self.received.parts.get(part).copied();
+            let lost_part = LostPart {
+                position: position.unwrap_or(self.received.shared()),
+                index: self.complete_index(),
+                time: self.cursor.time,
+            };
+            lost.push((part.clone(), lost_part));
+        }
+        lost.sort_by_key(|(_, it)| it.index);
+        lost.into_iter().rev().take(LOST_PARTS_MAX).collect()
+    }
+}
