@@ -65,5 +65,6 @@ pub use open_files::raise_open_file_limit;
 pub use printable::{is_interpreted, printable};
 pub use secret_file::{SecretFileError, check_secret_files};
 pub use signals::{StopSignals, reloads};
+pub use task_logs::configured_gap_publisher;
 use tidings_error_chain::error_chain;
 pub use token::{TOKEN_CHARS_MIN, TokenError, TokenFile, TokenText, configured_token, read_token};

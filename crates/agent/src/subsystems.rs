@@ -144,7 +144,7 @@ impl BoundSubsystems {
                 listening.gluster = gluster.addresses();
             }
             let nomad = NomadFollowers::new(config)?;
-            let task_logs = TaskLogs::start(config)?;
+            let task_logs = TaskLogs::start(config, role.backend())?;
             let http_listener = port.listen().map_err(unbound)?;
             let listening_file = ListeningFile::write(data_dir, &listening).map_err(|source| {
                 StartError::ListeningFile {

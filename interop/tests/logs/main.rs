@@ -8,6 +8,7 @@ mod nomad;
 mod vector;
 
 mod deployment;
+mod interruptions;
 mod loki;
 mod node;
 mod receiver;

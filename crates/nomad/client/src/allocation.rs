@@ -38,7 +38,7 @@ pub struct Allocation {
     pub desired_status: String,
     /// One entry for each task. Empty until the node has reported the first status.
     #[serde(deserialize_with = "or_default")]
-    task_states: BTreeMap<String, Ignored>,
+    task_states: BTreeMap<String, TaskState>,
     /// One entry for each task.
     #[serde(deserialize_with = "or_default")]
     allocated_resources: AllocatedResources,
@@ -67,6 +67,18 @@ impl Allocation {
         names.sort_unstable();
         names.dedup();
         names
+    }
+
+    /// Names of the tasks that have ended, or wait for their start or restart.
+    pub fn stopped_tasks(&self) -> Vec<String> {
+        let states = self.task_states.iter();
+        let stopped = states.filter(|(_, it)| matches!(it.state.as_str(), "dead" | "pending"));
+        stopped.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// When a task last started, as RFC 3339. If it never did, this is `None` or in the year 1.
+    pub fn task_started_at(&self, task: &str) -> Option<&str> {
+        self.task_states.get(task)?.started_at.as_deref()
     }
 
     /// Index within the task group: 2 for `web.app[2]`.
@@ -106,6 +118,14 @@ impl ClientStatus {
             ClientStatus::Complete | ClientStatus::Failed | ClientStatus::Lost
         )
     }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+struct TaskState {
+    #[serde(deserialize_with = "or_default")]
+    state: String,
+    started_at: Option<String>,
 }
 
 /// A value of which only the key matters.

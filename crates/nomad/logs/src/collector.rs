@@ -18,13 +18,17 @@ use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep, sleep_until, timeout};
 use tracing::{info, warn};
 
-use crate::direct::{Positions, ShippedTask, Shipper};
+use crate::data_lock::DataLock;
+use crate::direct::{Positions, RunningShipper, ShippedTask, Shipper, ShipperProbe};
+use crate::gaps::{GapPublisher, GapSource, Loss};
 use crate::held_files::HeldFiles;
+use crate::ignored_settings::ignored_settings;
 use crate::log_links::LogLinks;
 use crate::out_dir::FileChange;
 use crate::read_progress::{LogReader, ProgressChecker, log_files};
 use crate::saved_state::SavedState;
 use crate::status::{CollectorStatus, JOB_PROBLEMS_MAX, RetainedAllocation};
+use crate::status_writer::StatusWriter;
 use crate::watch::{AllocationUpdate, watch_events, watch_lists};
 use crate::{Config, Error, Layout, OutDir, Sidecar, health_server, templates, vector};
 
@@ -45,6 +49,9 @@ const ROW_REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 const CONCURRENT_FETCHES_MAX: usize = 64;
 /// Time limit for the request for an allocation.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
+/// Interval at which events about lost lines are published, and the time for the last ones while the collector stops.
+const GAP_INTERVAL: Duration = Duration::from_secs(1);
+const LAST_GAPS_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Collects the logs of the tasks on one node.
 pub struct Collector {
@@ -69,6 +76,10 @@ pub struct Collector {
     unread_sources: BTreeMap<String, Instant>,
     status: Arc<Mutex<CollectorStatus>>,
     shipper: Option<Shipper>,
+    probe: Option<ShipperProbe>,
+    gap_publisher: Option<GapPublisher>,
+    /// When the previous run last listed the allocations, in Unix milliseconds.
+    last_run_listed_at: u64,
     sidecar: Option<Sidecar>,
     /// The directory for allocations in the configuration of the Nomad agent, if it is known.
     nomad_alloc_dir: Option<PathBuf>,
@@ -101,6 +112,7 @@ impl Collector {
                     .to_owned(),
             ));
         }
+        config.check_direct_settings()?;
         let saved = SavedState::load(&config.data_dir);
         let events = match &config.events_from {
             None => Client::new(nomad.clone())?,
@@ -131,7 +143,11 @@ impl Collector {
             is_listed: false,
             unread_sources: BTreeMap::new(),
             status: Arc::default(),
+            probe: shipper.as_ref().map(Shipper::probe),
             shipper,
+            gap_publisher: None,
+            last_run_listed_at: CollectorStatus::load(&config.data_dir)
+                .map_or(0, |it| it.listed_at),
             sidecar: None,
             nomad_alloc_dir: None,
             is_early_installation: saved.is_early_installation,
@@ -146,14 +162,28 @@ impl Collector {
     pub fn sidecar(mut config: Config, sidecar: Sidecar) -> Result<Collector, Error> {
         config.alloc_dir = sidecar.alloc_dir(&config.data_dir)?;
         config.own_alloc = None;
+        // The variables of a task do not include it.
+        config
+            .fields
+            .retain(|field| *field != OptionalField::JobVersion);
         let mut collector = Collector::new(config, NomadConfig::default())?;
         // Nomad deletes the logs together with the allocation.
         if let Some(shipper) = &mut collector.shipper {
             shipper.finish_before_stop();
         }
         collector.node = sidecar.node.clone();
+        collector
+            .status
+            .lock()
+            .job_problems
+            .clone_from(&sidecar.problems);
         collector.sidecar = Some(sidecar);
         Ok(collector)
+    }
+
+    /// Publishes an event for each loss of lines.
+    pub fn publish_gaps(&mut self, publisher: GapPublisher) {
+        self.gap_publisher = Some(publisher);
     }
 
     /// Lists the allocations once, and generates the configuration for them.
@@ -205,8 +235,38 @@ impl Collector {
     /// Collects logs until `stop` completes. Waits for Nomad if it does not respond.
     ///
     /// # Errors
-    /// Only for problems that the operator must solve: the listen address is in use, or a directory is not writable.
+    /// Only for problems that the operator must solve: the listen address is in use, a directory is not writable, or
+    /// another collector uses the data directory.
     pub async fn run(mut self, stop: impl Future<Output = ()>) -> Result<(), Error> {
+        let _lock = DataLock::acquire(&self.config.data_dir).await?;
+        let data_dir = self.config.data_dir.clone();
+        let mut writer = StatusWriter::new(self.status.clone(), self.probe.clone(), data_dir);
+        writer.write();
+        let gaps = self.probe.as_ref().map(|probe| probe.gaps.clone());
+        let publishing = gaps.zip(self.gap_publisher.clone());
+        let publish = async |time: u64| {
+            if let Some((gaps, publisher)) = &publishing {
+                gaps.publish(publisher, time).await;
+            }
+        };
+        let keep_publishing = async {
+            loop {
+                sleep(GAP_INTERVAL).await;
+                publish(now().0).await;
+            }
+        };
+        let result = tokio::select! {
+            result = self.collect(stop) => result,
+            never = writer.keep_writing() => never,
+            never = keep_publishing => never,
+        };
+        // The next run publishes the others.
+        let _ = timeout(LAST_GAPS_TIMEOUT, publish(u64::MAX)).await;
+        writer.finish(result.as_ref().err());
+        result
+    }
+
+    async fn collect(&mut self, stop: impl Future<Output = ()>) -> Result<(), Error> {
         if let Some(address) = &self.config.listen {
             let is_insecure = self.config.listen_insecure || self.is_early_installation;
             health_server::start(address, is_insecure, self.status.clone()).await?;
@@ -216,6 +276,24 @@ impl Collector {
             let config = &self.config;
             self.links = Some(LogLinks::open(&config.data_dir, &config.alloc_dir)?);
         }
+        // The tasks of the previous run are shipped even while Nomad does not respond.
+        let shipper = self.shipper.take().map(|shipper| shipper.start(&self.node));
+        self.update_shipper(shipper.as_ref());
+        let result = self.follow_tasks(shipper.as_ref(), stop).await;
+        if let Some(shipper) = shipper {
+            self.find_last_tasks();
+            self.update_shipper(Some(&shipper));
+            shipper.stop().await;
+        }
+        result.and(self.save())
+    }
+
+    /// Keeps the configuration and the shipper's tasks up to date until `stop` completes.
+    async fn follow_tasks(
+        &mut self,
+        shipper: Option<&RunningShipper>,
+        stop: impl Future<Output = ()>,
+    ) -> Result<(), Error> {
         let mut stop = std::pin::pin!(stop);
         if self.sidecar.is_none() {
             tokio::select! {
@@ -223,12 +301,8 @@ impl Collector {
                 () = self.wait_for_node() => {}
             }
         }
-        let shipper = self.shipper.take().map(|shipper| shipper.start(&self.node));
-        if let Some(shipper) = &shipper {
-            shipper.tasks.send_replace(self.shipped_tasks());
-        }
         let (sender, mut updates) = mpsc::channel(QUEUED_UPDATES_MAX);
-        let (streaming, is_streaming) = watch::channel(false);
+        let (streaming, mut is_streaming) = watch::channel(false);
         let _watchers = self.watch_allocations(sender, streaming);
 
         let mut fetches = JoinSet::new();
@@ -253,23 +327,25 @@ impl Collector {
                         }
                         next = updates.try_recv().ok();
                     }
+                    self.update_shipper(shipper);
                 }
                 Some(Ok(allocation)) = fetches.join_next() => {
                     if self.update_allocation(&allocation) {
                         outdated_since.get_or_insert_with(Instant::now);
                     }
+                    self.update_shipper(shipper);
                 }
                 _ = check.tick() => {
-                    if self.check_files(shipper.as_ref().map(|shipper| &shipper.positions)) {
+                    if shipper.is_some_and(RunningShipper::has_failed) {
+                        return Err(Error::ShipperEnded);
+                    }
+                    if self.check_files(shipper.map(|shipper| &shipper.positions)) {
                         outdated_since.get_or_insert_with(Instant::now);
+                        self.update_shipper(shipper);
                     }
-                    let mut status = self.status.lock();
-                    status.is_streaming = *is_streaming.borrow();
-                    status.direct = shipper.as_ref().map(|shipper| shipper.status());
-                    status.saved_at = now().0;
-                    if let Err(error) = status.save(&self.config.data_dir) {
-                        warn!(error = error_chain(&error), "cannot save the collector's status");
-                    }
+                }
+                Ok(()) = is_streaming.changed() => {
+                    self.status.lock().is_streaming = *is_streaming.borrow_and_update();
                 }
                 _ = new_files.tick(), if self.out.is_some() => {
                     self.held_files.open_new(now());
@@ -286,9 +362,6 @@ impl Collector {
                         refresh_rows_at = Instant::now() + ROW_REFRESH_INTERVAL;
                     }
                     let written = self.update_configuration(refreshes_rows).await;
-                    if let Some(shipper) = &shipper {
-                        shipper.tasks.send_replace(self.shipped_tasks());
-                    }
                     let mut status = self.status.lock();
                     next_write = match written {
                         Ok(false) => Instant::now() + self.config.write_interval.0.max(WATCH_DELAY),
@@ -310,23 +383,28 @@ impl Collector {
                 outdated_since.get_or_insert_with(Instant::now);
             }
         }
-        if let Some(shipper) = shipper {
-            if self.find_last_tasks() {
-                shipper.tasks.send_replace(self.shipped_tasks());
-            }
-            shipper.stop().await;
-        }
-        self.save()
+        Ok(())
     }
 
-    /// Finds the tasks beside this one that started a moment before Nomad stopped the allocation. Returns whether there are
-    /// any.
-    fn find_last_tasks(&mut self) -> bool {
+    /// Passes new, changed and ended tasks to the shipper.
+    fn update_shipper(&self, shipper: Option<&RunningShipper>) {
+        if let Some(shipper) = shipper {
+            let tasks = self.shipped_tasks();
+            if *shipper.tasks.borrow() != tasks {
+                shipper.tasks.send_replace(tasks);
+            }
+        }
+    }
+
+    /// Finds the tasks beside this one that started a moment before Nomad stopped the allocation.
+    fn find_last_tasks(&mut self) {
         let known = self.tracker.allocations().values();
         let index = known.map(|it| it.modify_index).max().unwrap_or_default();
         let sidecar = self.sidecar.as_ref();
         let found = sidecar.map(|it| it.find_tasks(&self.config.alloc_dir, index + 1));
-        found.is_some_and(|found| found.is_ok_and(|found| self.update_allocation(&found)))
+        if let Some(Ok(found)) = found {
+            self.update_allocation(&found);
+        }
     }
 
     /// Starts the tasks that watch the node's allocations. They stop when the returned set is dropped.
@@ -368,7 +446,7 @@ impl Collector {
         while let Err(error) = self.find_node().await {
             let error = error_chain(&error);
             warn_rarely!(error, error, "cannot reach Nomad; retrying");
-            self.status.lock().nomad_errors += 1;
+            self.status.lock().record_nomad_error(error, now().0);
             sleep(delay).await;
             delay = (delay * 2).min(CHECK_INTERVAL);
         }
@@ -424,7 +502,7 @@ impl Collector {
             }
             AllocationUpdate::Failed(error) => {
                 warn_rarely!(error, error, "cannot list the allocations of this node");
-                self.status.lock().nomad_errors += 1;
+                self.status.lock().record_nomad_error(error, now().0);
                 false
             }
         }
@@ -460,7 +538,10 @@ impl Collector {
         self.tracker.mark_unlisted(&ids, index, now());
         self.check_alloc_dir(list);
         self.is_listed = true;
-        self.status.lock().listed_at = now().0;
+        let mut status = self.status.lock();
+        status.listed_at = now().0;
+        (status.nomad_error, status.nomad_failing_since) = (String::new(), 0);
+        self.count_tasks(&mut status);
         changed
     }
 
@@ -498,9 +579,21 @@ impl Collector {
     }
 
     fn update_allocation(&mut self, allocation: &Allocation) -> bool {
-        let (changed, problems) = self
-            .tracker
-            .update(allocation, &self.rules, &self.node, now());
+        let known = self.tracker.allocations().get(&allocation.id);
+        let is_first = known.is_none_or(|it| it.is_outdated);
+        let was_ended = known.is_some_and(|it| it.ended_at.is_some());
+        let (changed, mut problems) =
+            self.tracker
+                .update(allocation, &self.rules, &self.node, now());
+        if let Some(tracked) = self.tracker.allocations().get(&allocation.id) {
+            let tasks = tracked.tasks.iter().filter(|task| task.collected);
+            for task in tasks.filter(|_| changed || is_first) {
+                problems.extend(ignored_settings(task, &self.config));
+                if is_first && !was_ended && tracked.ended_at.is_some() {
+                    self.record_missed_task(allocation, task);
+                }
+            }
+        }
         let mut status = self.status.lock();
         for problem in problems {
             let problem = format!("{}: {problem}", allocation.job_id);
@@ -512,6 +605,30 @@ impl Collector {
         let surplus = status.job_problems.len().saturating_sub(JOB_PROBLEMS_MAX);
         status.job_problems.drain(..surplus);
         changed
+    }
+
+    /// Records a loss if an ended task started after the previous run, and Nomad has already deleted its directory.
+    fn record_missed_task(&self, allocation: &Allocation, task: &Task) {
+        let started_at = allocation.task_started_at(&task.key.task);
+        let started_at = started_at.and_then(|it| it.parse::<jiff::Timestamp>().ok());
+        let started_at = started_at.and_then(|it| u64::try_from(it.as_millisecond()).ok());
+        let dir = &self.config.alloc_dir;
+        if let Some(ShipperProbe { gaps, .. }) = &self.probe
+            && started_at > Some(self.last_run_listed_at.max(gaps.watching_since()))
+            && self.shipper.is_none()
+            && dir.is_dir()
+            && !dir.join(&allocation.id).exists()
+        {
+            for stream in task.settings.streams() {
+                let source = GapSource::new(&task.fields, stream.name());
+                gaps.record(&source, vec![Loss::unseen(1, started_at, None)]);
+            }
+        }
+    }
+
+    fn count_tasks(&self, status: &mut CollectorStatus) {
+        status.allocations = self.tracker.allocations().len();
+        status.collected = self.tracker.tasks().filter(|task| task.collected).count();
     }
 
     /// Checks how far the log files were read, and removes finished tasks. Returns whether it removed any.
@@ -565,8 +682,7 @@ impl Collector {
         }
         let mut status = self.status.lock();
         status.files_held = self.held_files.len();
-        status.allocations = self.tracker.allocations().len();
-        status.collected = self.tracker.tasks().filter(|task| task.collected).count();
+        self.count_tasks(&mut status);
         status.retained = retained;
         changed
     }
@@ -673,8 +789,10 @@ impl Collector {
     fn shipped_tasks(&self) -> Vec<ShippedTask> {
         let all = self.tracker.allocations().values();
         let tasks = all.flat_map(|known| {
-            let ended = known.ended_at.is_some();
-            known.tasks.iter().map(move |task| (task, ended))
+            let has_ended = |task: &Task| {
+                known.ended_at.is_some() || known.stopped_tasks.contains(&task.key.task)
+            };
+            known.tasks.iter().map(move |task| (task, has_ended(task)))
         });
         let collected = tasks.filter(|(task, _)| task.collected);
         collected

@@ -8,7 +8,9 @@ use tidings_nomad_client::Config as NomadConfig;
 use tidings_vector_config::{CollectionRules, ConfigFormat, OptionalField, TableKind};
 
 use crate::Error;
-use crate::direct::DirectConfig;
+use crate::direct::{DirectConfig, LineTime};
+
+const DELETED_BYTES_DEFAULT: u64 = 1 << 30;
 
 /// The table `[logs]` of a configuration file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -79,6 +81,23 @@ pub struct Config {
     pub meta: Vec<String>,
     /// Longest line that Vector reads, in bytes. It drops longer ones.
     pub max_line_bytes: usize,
+    /// Without Vector: the format of the time in the lines of tasks without `logs_time_format`. `None`: lines have the
+    /// time at which they were written.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time_format: Option<String>,
+    /// A regular expression that finds this time in a line.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time_pattern: Option<String>,
+    /// Without Vector: the largest total size of deleted files that stay open until the target has accepted them, in bytes.
+    /// Their space on the disk is not free until then.
+    pub max_deleted_bytes: u64,
+    /// Where events about lost lines are published: addresses of tidings agents, or the path of an events socket. `None`:
+    /// in the agent that runs the collector, or else at `events_from`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gaps_to: Option<String>,
+    /// File with the token for these addresses.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gaps_token_file: Option<PathBuf>,
     /// Lowest level that `tidings logs run` logs.
     pub log_level: LogLevel,
     /// The allocation in which the collector runs. Its logs are excluded.
@@ -129,6 +148,11 @@ impl Default for Config {
             fields: vec![OptionalField::Stream],
             meta: Vec::new(),
             max_line_bytes: 1 << 20,
+            time_format: None,
+            time_pattern: None,
+            max_deleted_bytes: DELETED_BYTES_DEFAULT,
+            gaps_to: None,
+            gaps_token_file: None,
             log_level: LogLevel::Info,
             own_alloc: None,
             node_id: None,
@@ -184,6 +208,34 @@ impl Config {
             *path = std::path::absolute(&*path).map_err(Error::file("find", path))?;
         }
         Ok(())
+    }
+
+    /// Refuses the settings for shipping without Vector if they are invalid or would have no effect.
+    pub(crate) fn check_direct_settings(&self) -> Result<(), Error> {
+        let refused = |text: String| Err(Error::Settings(text));
+        let settings = [
+            ("time_format", self.time_format.is_some()),
+            ("time_pattern", self.time_pattern.is_some()),
+            ("gaps_to", self.gaps_to.is_some()),
+            ("gaps_token_file", self.gaps_token_file.is_some()),
+            (
+                "max_deleted_bytes",
+                self.max_deleted_bytes != DELETED_BYTES_DEFAULT,
+            ),
+        ];
+        if let Some((name, _)) = settings.iter().find(|it| it.1 && self.direct.is_none()) {
+            return refused(format!(
+                "{name} has no effect with Vector; remove it, or add [logs.direct]"
+            ));
+        }
+        match (&self.time_format, self.time_pattern.as_deref()) {
+            (None, None) => Ok(()),
+            (None, Some(_)) => refused("time_pattern needs time_format".to_owned()),
+            (Some(format), pattern) => match LineTime::new(format, pattern) {
+                Ok(_) => Ok(()),
+                Err(error) => refused(format!("invalid time_format or time_pattern: {error}")),
+            },
+        }
     }
 
     pub(crate) fn rules(&self) -> CollectionRules {

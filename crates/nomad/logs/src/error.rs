@@ -55,6 +55,9 @@ pub enum Error {
         /// What is wrong there.
         problem: String,
     },
+    /// A thread of the shipper has ended unexpectedly.
+    #[error("the log shipper has ended unexpectedly; see the log for the cause")]
+    ShipperEnded,
     /// A setting is missing or contradicts another one.
     #[error("{0}")]
     Settings(String),

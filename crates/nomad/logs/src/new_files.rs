@@ -16,6 +16,10 @@ impl NewFiles {
 
     pub(crate) fn watch(&mut self, _: impl Iterator<Item = std::path::PathBuf>) {}
 
+    pub(crate) fn wait(&self, timeout: std::time::Duration) {
+        std::thread::sleep(timeout);
+    }
+
     pub(crate) fn take(&mut self) -> Vec<std::path::PathBuf> {
         Vec::new()
     }
@@ -27,7 +31,9 @@ mod inotify {
     use std::mem::MaybeUninit;
     use std::os::fd::OwnedFd;
     use std::path::PathBuf;
+    use std::time::Duration;
 
+    use rustix::event::{PollFd, PollFlags, Timespec, poll};
     use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
 
     /// Reports the files that are created in the watched directories.
@@ -64,6 +70,17 @@ mod inotify {
                 if let Ok(watch) = inotify::add_watch(inotify, dir, WatchFlags::CREATE) {
                     self.watched.insert(watch, dir.clone());
                 }
+            }
+        }
+
+        /// Blocks until a file is created, for at most `timeout`.
+        pub(crate) fn wait(&self, timeout: Duration) {
+            match (&self.inotify, Timespec::try_from(timeout)) {
+                (Some(inotify), Ok(timeout)) => {
+                    // A signal only ends the wait early.
+                    let _ = poll(&mut [PollFd::new(inotify, PollFlags::IN)], Some(&timeout));
+                }
+                _ => std::thread::sleep(timeout),
             }
         }
 

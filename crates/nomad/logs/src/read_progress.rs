@@ -1,5 +1,6 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata};
+use std::io;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -15,18 +16,21 @@ use crate::direct::Positions;
 /// How much of a file's end is searched for a line feed, in bytes.
 const TAIL_BYTES_MAX: u64 = 1 << 20;
 
-/// The log files in a directory, with their metadata.
+/// The log files in a directory, with their metadata. Empty if it cannot be read.
 pub(crate) fn log_files(dir: &Path) -> Vec<(PathBuf, LogFile, Metadata)> {
-    let Ok(entries) = fs::read_dir(dir) else {
-        return Vec::new();
-    };
+    try_log_files(dir).unwrap_or_default()
+}
+
+/// The log files in a directory, with their metadata.
+pub(crate) fn try_log_files(dir: &Path) -> io::Result<Vec<(PathBuf, LogFile, Metadata)>> {
+    let entries = fs::read_dir(dir)?;
     let files = entries.filter_map(|entry| {
         let entry = entry.ok()?;
         let file = LogFile::parse(entry.file_name().to_str()?)?;
         let metadata = entry.metadata().ok().filter(Metadata::is_file)?;
         Some((entry.path(), file, metadata))
     });
-    files.collect()
+    Ok(files.collect())
 }
 
 /// The program that reads the logs, as the source of its positions.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Map, json};
 use tidings_nomad_client::Allocation;
-use tidings_vector_config::{NodeInfo, logs_dir};
+use tidings_vector_config::{NodeInfo, TaskSettings, logs_dir};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
@@ -29,6 +29,8 @@ pub struct Sidecar {
     /// The directory that all tasks of the allocation share.
     shared_dir: PathBuf,
     pub(crate) node: NodeInfo,
+    /// Settings in the job that have no effect here.
+    pub(crate) problems: Vec<String>,
 }
 
 impl Sidecar {
@@ -45,6 +47,20 @@ impl Sidecar {
             })
         };
         let optional = |name: &str| get(name).unwrap_or_default();
+        // Nomad passes the `meta` of the job, the group and this task, but not that of the other tasks.
+        let setting = |key: &str| Some((key.to_owned(), get(&format!("NOMAD_META_{key}"))?.into()));
+        let mut meta: Map<_, _> = TaskSettings::KEYS.into_iter().filter_map(setting).collect();
+        let mut problems = Vec::new();
+        // A job with a sidecar sets this so that the node's collector does not ship its lines as well.
+        if meta
+            .get("logs_enabled")
+            .and_then(|it| it.as_str())
+            .map(str::trim)
+            == Some("false")
+        {
+            meta.remove("logs_enabled");
+            problems.push("logs_enabled = \"false\" is ignored with --beside: it applies to the node's collector".to_owned());
+        }
         let fields = json!({
             "ID": required("NOMAD_ALLOC_ID")?,
             "JobID": get("NOMAD_JOB_ID").or_else(|| get("NOMAD_JOB_NAME")),
@@ -52,6 +68,7 @@ impl Sidecar {
             "Namespace": optional("NOMAD_NAMESPACE"),
             "TaskGroup": optional("NOMAD_GROUP_NAME"),
             "ClientStatus": "running",
+            "Job": { "Meta": meta },
         });
         Ok(Sidecar {
             fields: fields.as_object().cloned().unwrap_or_default(),
@@ -61,6 +78,7 @@ impl Sidecar {
                 datacenter: optional("NOMAD_DC"),
                 ..NodeInfo::default()
             },
+            problems,
         })
     }
 

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use crate::Error;
+use crate::data_lock::DataLock;
 use crate::direct::ShipperStatus;
 use crate::out_dir::replace_file;
 
@@ -15,6 +16,10 @@ pub struct CollectorStatus {
     /// When this was saved, in Unix milliseconds.
     #[serde(rename = "at")]
     pub saved_at: u64,
+    /// Whether the collector runs.
+    pub state: RunState,
+    /// The error that ended the collector. Empty if there was none.
+    pub exit_error: String,
     /// ID of the node.
     pub node_id: String,
     /// Whether an event stream is open.
@@ -32,6 +37,10 @@ pub struct CollectorStatus {
     pub last_change_ms: u64,
     /// Failed requests to Nomad.
     pub nomad_errors: u64,
+    /// Why the latest list of allocations failed. Empty if it succeeded.
+    pub nomad_error: String,
+    /// Since when lists have failed, in Unix milliseconds; 0 if they succeed.
+    pub nomad_failing_since: u64,
     /// Log files that are kept open so that their inodes are not reused.
     pub files_held: usize,
     /// Why the latest configuration could not be written. Empty if it was.
@@ -50,6 +59,21 @@ pub struct CollectorStatus {
     pub direct: Option<ShipperStatus>,
 }
 
+/// Whether a collector runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RunState {
+    /// An earlier version saved the status, so only its age reveals the end of the collector.
+    #[default]
+    Unknown,
+    /// It runs.
+    Running,
+    /// It was stopped, or has ended with an error.
+    Stopped,
+    /// It has ended without saving its status.
+    Killed,
+}
+
 /// An allocation that is still in the configuration.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RetainedAllocation {
@@ -64,8 +88,12 @@ pub struct RetainedAllocation {
 
 /// Maximum number of job problems to keep.
 pub(crate) const JOB_PROBLEMS_MAX: usize = 20;
-/// How long a target may refuse all lines before the collector counts as unhealthy.
-const FAILURE_MS_MAX: u64 = 60_000;
+/// How long the target or Nomad may fail before the collector counts as unhealthy. This covers the first four retries.
+const FAILURE_MS_MAX: u64 = 5000;
+/// How long the collector counts as unhealthy after the target has rejected all lines, unless it stores one.
+const REJECTION_MS: u64 = 60_000;
+/// How old the status of a working collector can be. It saves one at least every five seconds.
+const STATUS_AGE_MS_MAX: u64 = 20_000;
 /// How old the latest list may be if no event stream is open.
 const LIST_AGE_MS_MAX: u64 = 120_000;
 
@@ -82,6 +110,10 @@ impl ShipperStatus {
                 failing_ms / 1000,
                 self.error
             )),
+            _ if !self.file_error.is_empty() => Some(self.file_error.clone()),
+            0 if self.all_rejected_at > 0 && now_ms < self.all_rejected_at + REJECTION_MS => {
+                Some(format!("the target rejects all lines: {}", self.error))
+            }
             0 => None,
             files => Some(format!(
                 "the target refuses the lines of {files} log files: {}",
@@ -102,8 +134,28 @@ impl CollectorStatus {
     /// If there is none.
     pub fn load(data_dir: &Path) -> Result<CollectorStatus, Error> {
         let path = CollectorStatus::path(data_dir);
+        let was_free = DataLock::is_free(data_dir);
         let bytes = fs::read(&path).map_err(Error::file("read", &path))?;
-        serde_json::from_slice(&bytes).map_err(|error| Error::file("read", &path)(error.into()))
+        let status = serde_json::from_slice::<CollectorStatus>(&bytes);
+        let mut status = status.map_err(|error| Error::file("read", &path)(error.into()))?;
+        // A collector may have started or stopped meanwhile.
+        if status.state == RunState::Running && was_free && DataLock::is_free(data_dir) {
+            status.state = RunState::Killed;
+        }
+        Ok(status)
+    }
+
+    /// Whether the collector has ended.
+    pub fn has_ended(&self) -> bool {
+        matches!(self.state, RunState::Stopped | RunState::Killed)
+    }
+
+    pub(crate) fn record_nomad_error(&mut self, error: String, now_ms: u64) {
+        self.nomad_errors += 1;
+        self.nomad_error = error;
+        if self.nomad_failing_since == 0 {
+            self.nomad_failing_since = now_ms;
+        }
     }
 
     pub(crate) fn save(&self, data_dir: &Path) -> Result<(), Error> {
@@ -113,6 +165,21 @@ impl CollectorStatus {
 
     /// Why the collector is unhealthy. `None` if it is healthy.
     pub fn problem(&self, now_ms: u64) -> Option<String> {
+        let age = now_ms.saturating_sub(self.saved_at);
+        if self.has_ended() {
+            let how = match (self.state, self.exit_error.as_str()) {
+                (RunState::Killed, _) => "it was killed or has crashed".to_owned(),
+                (_, "") => "it was stopped".to_owned(),
+                (_, error) => error.to_owned(),
+            };
+            return Some(format!("the collector is not running: {how}"));
+        }
+        if age > STATUS_AGE_MS_MAX {
+            return Some(format!(
+                "the collector has not saved its status for {} s: it hangs, has ended, or cannot write to its data directory",
+                age / 1000
+            ));
+        }
         for error in [&self.write_error, &self.alloc_dir_error] {
             if !error.is_empty() {
                 return Some(error.clone());
@@ -128,7 +195,10 @@ impl CollectorStatus {
             ));
         }
         let since = now_ms.saturating_sub(self.listed_at);
+        let is_failing = self.nomad_failing_since > 0
+            && now_ms.saturating_sub(self.nomad_failing_since) > FAILURE_MS_MAX;
         match self.listed_at {
+            _ if is_failing => Some(format!("cannot list the allocations: {}", self.nomad_error)),
             0 => Some("no response from Nomad since the start".to_owned()),
             _ if since > LIST_AGE_MS_MAX && !self.is_streaming => {
                 Some(format!("no response from Nomad for {} s", since / 1000))
@@ -235,14 +305,26 @@ impl CollectorStatus {
             metric(
                 "behind_bytes",
                 "gauge",
-                "Unread bytes in log files.",
+                "Bytes in log files that the target has not accepted yet.",
                 direct.pending_bytes as f64,
             );
             metric(
                 "lost_bytes_total",
                 "counter",
-                "Bytes in files that were deleted before they were read.",
+                "Bytes that are known to be lost. The size of files that were never seen is unknown.",
                 direct.lost_bytes as f64,
+            );
+            metric(
+                "lost_files_total",
+                "counter",
+                "Log files that are lost wholly or in part.",
+                direct.lost_files as f64,
+            );
+            metric(
+                "deleted_bytes",
+                "gauge",
+                "Size of the deleted log files that are kept open for the target.",
+                direct.deleted_bytes as f64,
             );
         }
         text

@@ -113,7 +113,17 @@ impl CollectionRules {
                 continue;
             }
             let spec = TaskSpec::find(allocation, name);
-            let (settings, problems) = TaskSettings::parse(&spec.metas);
+            let (settings, mut problems) = TaskSettings::parse(&spec.metas);
+            let keys = spec.metas.iter().flat_map(|meta| meta.keys());
+            let unknown = keys.filter(|key| {
+                key.starts_with("logs_")
+                    && !TaskSettings::KEYS.contains(&key.as_str())
+                    && !self.meta.contains(key)
+            });
+            problems.extend(unknown.map(|key| {
+                let known = TaskSettings::KEYS.join(", ");
+                format!("{key:?} is ignored: the settings for logs are {known}")
+            }));
             selection.problems.extend(
                 problems
                     .into_iter()

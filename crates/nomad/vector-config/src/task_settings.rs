@@ -17,8 +17,10 @@ const PATTERN_BYTES_MAX: usize = 1 << 10;
 /// | --- | --- |
 /// | `logs_enabled` | `true` or `false` |
 /// | `logs_streams` | `stdout`, `stderr`, or both separated by a comma |
-/// | `logs_max_line_bytes` | length in bytes; Vector discards longer lines |
+/// | `logs_max_line_bytes` | length in bytes; Vector discards longer lines, the shipper cuts them |
 /// | `logs_multiline_start` | regular expression for the first line of a message |
+/// | `logs_time_format` | format of the time in a line |
+/// | `logs_time_pattern` | regular expression that finds this time |
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct TaskSettings {
@@ -30,6 +32,12 @@ pub struct TaskSettings {
     pub max_line_bytes: Option<usize>,
     /// How to join lines to messages.
     pub multiline: Option<Multiline>,
+    /// Format of the time in a line. The collector validates it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time_format: Option<String>,
+    /// Regular expression that finds this time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time_pattern: Option<String>,
 }
 
 /// How to join several lines to one message.
@@ -40,6 +48,16 @@ pub struct Multiline {
 }
 
 impl TaskSettings {
+    /// The keys in `meta` of all settings.
+    pub const KEYS: [&str; 6] = [
+        "logs_enabled",
+        "logs_streams",
+        "logs_max_line_bytes",
+        "logs_multiline_start",
+        "logs_time_format",
+        "logs_time_pattern",
+    ];
+
     /// Parses the `meta` blocks of the job, the group and the task, in this order. Omits invalid settings and returns a
     /// message for each, because a mistake in one job must not stop the logs of others.
     pub fn parse(metas: &[&BTreeMap<String, String>]) -> (TaskSettings, Vec<String>) {
@@ -74,18 +92,25 @@ impl TaskSettings {
                 ));
             }
         }
-        if let Some(text) = get("logs_multiline_start") {
-            // Vector rejects its whole configuration for one invalid pattern.
-            match text.len() <= PATTERN_BYTES_MAX && Regex::new(text).is_ok() {
-                true => {
-                    settings.multiline = Some(Multiline {
-                        start: text.clone(),
-                    })
-                }
-                false => problems.push(format!(
-                    "invalid logs_multiline_start: expected a regular expression of at most {PATTERN_BYTES_MAX} bytes"
-                )),
+        // Vector rejects its whole configuration for one invalid pattern.
+        let mut pattern = |key: &str| {
+            let text = get(key)?;
+            let is_valid = text.len() <= PATTERN_BYTES_MAX && Regex::new(text).is_ok();
+            if !is_valid {
+                problems.push(format!(
+                    "invalid {key}: expected a regular expression of at most {PATTERN_BYTES_MAX} bytes"
+                ));
             }
+            is_valid.then(|| text.clone())
+        };
+        settings.multiline = pattern("logs_multiline_start").map(|start| Multiline { start });
+        settings.time_pattern = pattern("logs_time_pattern");
+        let format = get("logs_time_format");
+        settings.time_format = format.filter(|it| it.len() <= PATTERN_BYTES_MAX).cloned();
+        if format.is_some() && settings.time_format.is_none() {
+            problems.push(format!(
+                "invalid logs_time_format: longer than {PATTERN_BYTES_MAX} bytes"
+            ));
         }
         (settings, problems)
     }

@@ -46,6 +46,9 @@ pub struct TrackedAllocation {
     /// Number of consecutive lists that lack it.
     #[serde(skip)]
     pub absences: u32,
+    /// Names of the tasks that have ended or wait for a start, while others may run.
+    #[serde(skip)]
+    pub stopped_tasks: Vec<String>,
 }
 
 fn after_restart() -> bool {
@@ -120,6 +123,7 @@ impl Tracker {
             if allocation.modify_index >= known.modify_index {
                 known.modify_index = allocation.modify_index;
                 known.ended_at = ended_at.map(|now| known.ended_at.unwrap_or(now));
+                known.stopped_tasks = allocation.stopped_tasks();
             }
             // Without the job, the settings of the tasks are unknown. Keep those from the job.
             if known.has_job && !has_job && known.tasks.len() >= allocation.task_names().len() {
@@ -149,6 +153,7 @@ impl Tracker {
             has_job,
             is_outdated: false,
             absences: 0,
+            stopped_tasks: allocation.stopped_tasks(),
         };
         self.allocations.insert(allocation.id.clone(), tracked);
         (true, selection.problems)

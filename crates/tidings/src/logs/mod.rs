@@ -5,13 +5,16 @@ mod render;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::SystemTime;
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use serde_json::json;
-use tidings_agent::{LogConfig, Logging};
+use tidings_agent::{LogConfig, Logging, configured_gap_publisher};
+use tidings_event::Timestamp;
 use tidings_logs::{Collector, CollectorStatus, Config, LogLevel, Sidecar};
 use tokio::task::LocalSet;
 
@@ -46,7 +49,9 @@ Examples:
     #[command(after_help = "\
 Examples:
   tidings logs status
-  tidings logs status --output json | jq .staying")]
+  tidings logs status --output json | jq .staying
+
+The exit code is 1 unless the collector runs and works.")]
     Status(StatusArgs),
     /// Convert a configuration of nomad-vector-logger
     #[command(after_help = "\
@@ -118,16 +123,7 @@ pub async fn run(verb: LogsVerb) -> anyhow::Result<ExitCode> {
             let response = json!({ "changes": changed, "problems": plan.problems });
             output::print_response(&response, args.output, |_, _| render::changes(&changed))?;
         }
-        LogsVerb::Status(args) => {
-            let data_dir = args::data_dir(args.config.as_deref(), args.data_dir)?;
-            let status = CollectorStatus::load(&data_dir).context(
-                "no collector has run with this data directory; set another one with --data-dir, or start a collector with `tidings logs run`",
-            )?;
-            output::print(&match args.output.format {
-                Format::Json => serde_json::to_string_pretty(&status)? + "\n",
-                Format::Text => render::status(&status),
-            })?;
-        }
+        LogsVerb::Status(args) => return status(args),
         LogsVerb::Import(args) => {
             let path = args.file.display();
             let text = tidings_text_file::read_document(&args.file);
@@ -140,6 +136,34 @@ pub async fn run(verb: LogsVerb) -> anyhow::Result<ExitCode> {
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn status(args: StatusArgs) -> anyhow::Result<ExitCode> {
+    let data_dir = args::data_dir(args.config.as_deref(), args.data_dir)?;
+    let status = CollectorStatus::load(&data_dir).map_err(|error| {
+        let context = match &error {
+            tidings_logs::Error::File { source, .. } if source.kind() == ErrorKind::NotFound => {
+                "no collector has run with this data directory; set another one with --data-dir, or start a collector with `tidings logs run`"
+            }
+            _ => "the status of the collector is unknown",
+        };
+        anyhow::Error::from(error).context(context)
+    })?;
+    let now = Timestamp::from(SystemTime::now()).as_unix_millis();
+    let problem = status.problem(now);
+    output::print(&match args.output.format {
+        Format::Json => {
+            let mut json = serde_json::to_value(&status)?;
+            json["healthy"] = problem.is_none().into();
+            json["problem"] = problem.clone().into();
+            serde_json::to_string_pretty(&json)? + "\n"
+        }
+        Format::Text => render::status(&status, now),
+    })?;
+    Ok(match problem {
+        None => ExitCode::SUCCESS,
+        Some(_) => ExitCode::FAILURE,
+    })
 }
 
 async fn collect(args: &RunArgs) -> anyhow::Result<()> {
@@ -155,13 +179,17 @@ async fn collect(args: &RunArgs) -> anyhow::Result<()> {
         ..LogConfig::default()
     })?;
     let mut interrupt = Interrupt::install()?;
-    let collector = match args.beside {
+    let gap_publisher = configured_gap_publisher(&config)?;
+    let mut collector = match args.beside {
         true => {
             let sidecar = Sidecar::from_variables(|name| std::env::var(name).ok())?;
             Collector::sidecar(config, sidecar)?
         }
         false => self::collector(config)?,
     };
+    if let Some(publisher) = gap_publisher {
+        collector.publish_gaps(publisher);
+    }
     // The collector's future is not Send.
     let running = collector.run(async move { interrupt.wait().await });
     LocalSet::new().run_until(running).await?;

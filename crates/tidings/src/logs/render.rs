@@ -2,10 +2,11 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
+use std::time::{Duration, UNIX_EPOCH};
 
 use serde::Serialize;
 use tidings_event::Timestamp;
+use tidings_logs::direct::ShipperStatus;
 use tidings_logs::{CollectorStatus, FileChange, Imported, Plan};
 
 use crate::output::pluralize;
@@ -85,15 +86,16 @@ fn components_only_in(text: &str, other: &str) -> Vec<String> {
     only.map(str::to_owned).collect()
 }
 
-/// The collector's status.
-pub fn status(status: &CollectorStatus) -> String {
-    let now = Timestamp::from(SystemTime::now()).as_unix_millis();
+/// The collector's status at `now`, in Unix milliseconds.
+pub fn status(status: &CollectorStatus, now: u64) -> String {
     let mut text = String::new();
     let health = match status.problem(now) {
         None => "ok".to_owned(),
         Some(problem) => format!("failing: {}", printable(&problem)),
     };
-    let events = if status.is_streaming {
+    let events = if status.has_ended() {
+        "disconnected"
+    } else if status.is_streaming {
         "connected"
     } else {
         "disconnected; polling the list of tasks"
@@ -110,17 +112,7 @@ pub fn status(status: &CollectorStatus) -> String {
         pluralize(status.allocations as u64, "allocation", "allocations"),
     );
     if let Some(direct) = &status.direct {
-        let _ = writeln!(
-            text,
-            "shipped      {}, {} bytes pending, {} rejected, {} bytes lost",
-            pluralize(direct.lines, "line", "lines"),
-            direct.pending_bytes,
-            direct.rejected,
-            direct.lost_bytes
-        );
-        if !direct.error.is_empty() {
-            let _ = writeln!(text, "target       {}", printable(&direct.error));
-        }
+        text.push_str(&shipping(direct));
     }
     if !status.retained.is_empty() {
         let row = |task: &tidings_logs::RetainedAllocation| {
@@ -142,6 +134,59 @@ pub fn status(status: &CollectorStatus) -> String {
     }
     for problem in &status.job_problems {
         let _ = writeln!(text, "\n{}", printable(problem));
+    }
+    text
+}
+
+/// The lines of the status about shipping without Vector.
+fn shipping(direct: &ShipperStatus) -> String {
+    let mut text = String::new();
+    let files = pluralize(direct.lost_files, "log file", "log files");
+    let lost = match (direct.lost_files, direct.lost_bytes) {
+        (0, bytes) => format!("{bytes} bytes lost"),
+        (_, 0) => format!("lines of {files} lost"),
+        (_, bytes) => format!("at least {bytes} bytes lost in {files}"),
+    };
+    let _ = writeln!(
+        text,
+        "shipped      {}, {} bytes pending, {} rejected, {lost}",
+        pluralize(direct.lines, "line", "lines"),
+        direct.pending_bytes,
+        direct.rejected,
+    );
+    if direct.deleted_bytes > 0 {
+        let bytes = direct.deleted_bytes;
+        let _ = writeln!(text, "held open    {bytes} bytes in deleted files");
+    }
+    for (name, error) in [
+        ("target", &direct.error),
+        ("gap events", &direct.gap_event_error),
+    ] {
+        if !error.is_empty() {
+            let _ = writeln!(text, "{name:12} {}", printable(error));
+        }
+    }
+    let row = |gap: &tidings_logs::Gap| {
+        let source = &gap.source;
+        let until = Timestamp::from(UNIX_EPOCH + Duration::from_millis(gap.loss.to));
+        let alloc_id = source.alloc_id.get(..8).unwrap_or(&source.alloc_id);
+        let stream = format!("{}.{}", source.task, source.stream);
+        let cells = [
+            &until.to_string(),
+            &*source.job,
+            alloc_id,
+            &stream,
+            &gap.loss.message(),
+        ];
+        cells.map(|cell| printable(cell).into_owned()).to_vec()
+    };
+    let rows: Vec<_> = direct.gaps.iter().map(row).collect();
+    if !rows.is_empty() {
+        text.push('\n');
+        text.push_str(&table(
+            &["LOST UNTIL", "JOB", "ALLOCATION", "STREAM", "CAUSE"],
+            &rows,
+        ));
     }
     text
 }

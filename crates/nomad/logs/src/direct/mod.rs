@@ -13,6 +13,7 @@ mod batch;
 mod config;
 mod http;
 mod json;
+mod line_time;
 mod positions;
 mod shipper;
 mod sink;
@@ -20,5 +21,7 @@ mod tails;
 mod time_text;
 
 pub use config::{DirectConfig, Target};
+pub(crate) use line_time::LineTime;
 pub use positions::Positions;
+pub(crate) use shipper::ShipperProbe;
 pub use shipper::{RunningShipper, ShippedTask, Shipper, ShipperStatus};

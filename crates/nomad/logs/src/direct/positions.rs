@@ -47,6 +47,14 @@ impl Positions {
         self.accepted.lock().get(path).copied()
     }
 
+    pub(crate) fn all(&self) -> BTreeMap<PathBuf, u64> {
+        self.accepted.lock().clone()
+    }
+
+    pub(crate) fn remove(&self, path: &Path) {
+        self.accepted.lock().remove(path);
+    }
+
     pub(crate) fn set(&self, path: &Path, position: u64) {
         let mut accepted = self.accepted.lock();
         match accepted.get_mut(path) {

@@ -1,6 +1,5 @@
-use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -9,27 +8,30 @@ use serde::{Deserialize, Serialize};
 use tidings_error_chain::error_chain;
 use tidings_rare_warning::warn_rarely;
 use tidings_vector_config::{NodeInfo, Task};
-use tokio::sync::{oneshot, watch};
-use tokio::time::sleep;
+use tokio::sync::{Notify, oneshot, watch};
+use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 use super::batch::Batch;
-use super::config::DirectConfig;
+use super::config::{DirectConfig, Target};
 use super::http::{Retry, SendResult, Unstored};
 use super::positions::Positions;
 use super::sink::Sink;
-use super::tails::{LogTails, TIMESTAMP_AGE_MAX};
+use super::tails::{LogTails, start_finder};
 use crate::collector::now;
+use crate::gaps::{Gap, Gaps};
 use crate::{Config, Error};
 
-/// Interval of the search for new log files.
-const FIND_INTERVAL: Duration = Duration::from_millis(500);
-/// Interval of the checks for new lines, if there were none.
+/// Interval of the checks for lines that have become complete or due without a change of their file.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval at which the positions are saved. After a crash, the lines since then are sent again.
 const SAVE_INTERVAL: Duration = Duration::from_secs(2);
-/// Interval at which the positions in deleted files are removed.
-const CLEANUP_INTERVAL: Duration = Duration::from_secs(60);
+/// After this time without a response, in milliseconds, the status shows the target as failing.
+const RESPONSE_MS_MAX: u64 = 5000;
+/// How much longer than `stop_timeout` a stop waits for a shipper that is blocked in a write.
+const STOP_GRACE: Duration = Duration::from_secs(10);
+/// After this many consecutive requests in which the target rejected every line, the status shows that as a problem.
+const REJECTED_REQUESTS_MAX: u32 = 3;
 /// First and longest delay before refused lines are sent again.
 pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(250);
 pub(crate) const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
@@ -41,11 +43,11 @@ const REQUESTS_BEFORE_RAISE: u32 = 64;
 const LINE_BYTES_MIN: usize = 1 << 10;
 
 /// A task whose logs are shipped.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShippedTask {
     /// The task.
     pub task: Task,
-    /// Whether the task has ended, so that its log files are complete.
+    /// Whether the task has ended or waits for a restart, so that its last line is complete.
     pub ended: bool,
 }
 
@@ -62,12 +64,24 @@ pub struct ShipperStatus {
     /// Lines that the target rejected. They are not sent again.
     #[serde(rename = "refused")]
     pub rejected: u64,
-    /// Unread bytes in log files.
+    /// Bytes in log files that the target has not accepted yet.
     #[serde(rename = "behind")]
     pub pending_bytes: u64,
-    /// Bytes in files that were deleted before they were read.
+    /// Size of the deleted files that are kept open for the target.
+    pub deleted_bytes: u64,
+    /// Bytes that are known to be lost, also in earlier runs. The size of a file that was never seen is unknown.
     #[serde(rename = "lost")]
     pub lost_bytes: u64,
+    /// Log files that are lost wholly or in part, also in earlier runs.
+    pub lost_files: u64,
+    /// The latest losses, latest last.
+    pub gaps: Vec<Gap>,
+    /// Why an event about a loss is not on the timeline yet. Empty if there is no such problem.
+    pub gap_event_error: String,
+    /// Why a log file cannot be read, or the progress cannot be saved. Empty if there is no such problem.
+    pub file_error: String,
+    /// When the target last rejected every line of several requests, in Unix milliseconds. 0 if it has stored one since.
+    pub all_rejected_at: u64,
     /// The latest error of the target. Empty if it has accepted a batch since.
     pub error: String,
     /// Since when the target has accepted no line, in Unix milliseconds. 0 if it accepts them.
@@ -79,8 +93,7 @@ pub struct ShipperStatus {
 /// Reads the log files of tasks, and sends their lines to a target.
 pub struct Shipper {
     config: DirectConfig,
-    data_dir: PathBuf,
-    tails: LogTails,
+    tails: Arc<Mutex<LogTails>>,
     sink: Sink,
     batch: Batch,
     /// Largest request, in bytes. Smaller than the configured size after the target has rejected one as too large.
@@ -91,17 +104,25 @@ pub struct Shipper {
     failures: u32,
     /// Number of refusals of the current batch.
     refusals: u32,
-    /// When the current batch was read.
-    read_at: Instant,
+    /// Number of consecutive requests in which the target has rejected every line.
+    rejected_requests: u32,
     /// When the latest request ended, and the delay until the next one.
     sent_at: Instant,
     delay: Duration,
     /// Why the target refuses the lines of some files.
     refusal: String,
     positions: Positions,
+    probe: ShipperProbe,
+}
+
+/// Reads the status of a shipper, also while it waits for its target.
+#[derive(Clone)]
+pub(crate) struct ShipperProbe {
     status: Arc<Mutex<ShipperStatus>>,
-    /// How long the shipper continues to send lines after a request to stop.
-    stop_timeout: Duration,
+    tails: Arc<Mutex<LogTails>>,
+    /// When the current request began, in Unix milliseconds. 0 between requests.
+    requested_at: Arc<AtomicU64>,
+    pub(crate) gaps: Gaps,
 }
 
 /// A shipper that runs in a separate thread.
@@ -110,7 +131,8 @@ pub struct RunningShipper {
     pub tasks: watch::Sender<Vec<ShippedTask>>,
     /// How far the target has accepted their logs.
     pub positions: Positions,
-    status: Arc<Mutex<ShipperStatus>>,
+    probe: ShipperProbe,
+    stop_timeout: Duration,
     stop: oneshot::Sender<()>,
     stopped: oneshot::Receiver<()>,
 }
@@ -121,42 +143,56 @@ impl Shipper {
     /// # Errors
     /// If the configuration of the target is invalid.
     pub fn new(direct: &DirectConfig, config: &Config) -> Result<Shipper, Error> {
+        let positions = Positions::load(&config.data_dir);
+        let gaps = Gaps::load(&config.data_dir);
+        let line_bytes_max = direct.line_bytes_max();
+        let tails = LogTails::new(config, line_bytes_max, positions.clone(), gaps.clone());
+        let tails = Arc::new(Mutex::new(tails));
         Ok(Shipper {
             config: direct.clone(),
-            data_dir: config.data_dir.clone(),
-            tails: LogTails::new(direct, config.alloc_dir.clone(), &config.fields),
+            tails: tails.clone(),
             sink: Sink::new(direct)?,
             batch: Batch::new(direct),
             batch_bytes_max: direct.batch_bytes,
             accepted_requests: 0,
             failures: 0,
             refusals: 0,
-            read_at: Instant::now(),
+            rejected_requests: 0,
             sent_at: Instant::now(),
             delay: Duration::ZERO,
             refusal: String::new(),
-            positions: Positions::load(&config.data_dir),
-            status: Arc::default(),
-            stop_timeout: Duration::ZERO,
+            positions,
+            probe: ShipperProbe {
+                status: Arc::default(),
+                tails,
+                requested_at: Arc::default(),
+                gaps,
+            },
         })
     }
 
-    /// Sends all lines before it stops, for at most the configured time. By default, unread lines stay in their files until
-    /// the next start.
+    /// Sends all lines before it stops, because the files are deleted then. By default, the lines that running tasks write
+    /// meanwhile stay in their files until the next start.
     pub(crate) fn finish_before_stop(&mut self) {
-        self.stop_timeout = self.config.stop_timeout.0;
+        self.tails.lock().is_sidecar = true;
+    }
+
+    pub(crate) fn probe(&self) -> ShipperProbe {
+        self.probe.clone()
     }
 
     /// Starts a thread for the shipper.
     pub fn start(self, node: &NodeInfo) -> RunningShipper {
-        info!(node = node.name, "shipping logs without Vector");
+        let node = Some(node.name.as_str()).filter(|name| !name.is_empty());
+        info!(node, "shipping logs without Vector");
         let (tasks, task_updates) = watch::channel(Vec::new());
         let (stop, stop_requested) = oneshot::channel();
         let (ended, stopped) = oneshot::channel();
         let running = RunningShipper {
             tasks,
             positions: self.positions.clone(),
-            status: self.status.clone(),
+            probe: self.probe.clone(),
+            stop_timeout: self.config.stop_timeout.0,
             stop,
             stopped,
         };
@@ -180,65 +216,61 @@ impl Shipper {
         tasks: watch::Receiver<Vec<ShippedTask>>,
         stop: oneshot::Receiver<()>,
     ) {
-        let is_stopping = AtomicBool::new(false);
-        let stop_timeout = self.stop_timeout;
+        self.probe.gaps.save();
+        let (tails, grown) = (self.tails.clone(), Arc::new(Notify::new()));
+        start_finder(tails.clone(), tasks, grown.clone());
+        let stop_timeout = self.config.stop_timeout.0;
         let stopped = async {
             // An error means that the sender was dropped.
             let _ = stop.await;
-            is_stopping.store(true, Ordering::Relaxed);
+            tails.lock().begin_stop();
             sleep(stop_timeout).await;
         };
         tokio::select! {
             biased;
             () = stopped => {}
-            () = self.ship(tasks, &is_stopping) => {}
+            () = self.ship(&grown) => {}
         }
+        tails.lock().close();
         self.save();
     }
 
-    /// Returns when `is_stopping` is set and all lines were sent.
-    async fn ship(
-        &mut self,
-        mut tasks: watch::Receiver<Vec<ShippedTask>>,
-        is_stopping: &AtomicBool,
-    ) {
-        let mut find_at = Instant::now();
+    /// Returns when the shipper stops and all lines were sent.
+    async fn ship(&mut self, grown: &Notify) {
         let mut save_at = Instant::now() + SAVE_INTERVAL;
-        let mut clean_up_at = Instant::now();
         loop {
-            self.tails.is_stopping = is_stopping.load(Ordering::Relaxed);
-            // Search even while the target does not respond, because Nomad deletes old files. An open file stays readable.
-            if tasks.has_changed().unwrap_or(false) || find_at <= Instant::now() {
-                if self.batch.line_count() == 0 {
-                    self.tails.remove_finished();
-                }
-                self.tails
-                    .find_files(&tasks.borrow_and_update(), &self.positions, &self.batch);
-                find_at = Instant::now() + FIND_INTERVAL;
-            }
-            if clean_up_at <= Instant::now() {
-                self.positions
-                    .remove_deleted(|path| self.tails.contains(path));
-                clean_up_at = Instant::now() + CLEANUP_INTERVAL;
-            }
             if save_at <= Instant::now() {
                 self.save();
                 save_at = Instant::now() + SAVE_INTERVAL;
             }
-            if self.is_due() && self.fill_batch() {
-                self.send_batch().await;
-                continue;
-            }
-            if self.tails.is_stopping && self.batch.line_count() == 0 && self.tails.is_finished() {
+            if self.batch.line_count() == 0 && self.tails.lock().is_finished() {
                 return;
             }
-            sleep(POLL_INTERVAL).await;
+            if self.is_due() {
+                if self.fill_batch() {
+                    self.send_batch().await;
+                    // Writing to a file never waits, so a request to stop would go unnoticed.
+                    tokio::task::yield_now().await;
+                    continue;
+                }
+                self.end_failure_without_lines();
+            }
+            // A timeout is as good as a notification.
+            let _ = timeout(POLL_INTERVAL, grown.notified()).await;
+        }
+    }
+
+    /// The lines that the target did not accept can be gone, and then nothing waits for it.
+    fn end_failure_without_lines(&mut self) {
+        if self.failures > 0 && !self.tails.lock().has_pending() {
+            self.failures = 0;
+            self.probe.status.lock().failing_since = 0;
         }
     }
 
     /// Whether the delay after a failure is over. It is short while the shipper stops, because little time is left.
     fn is_due(&self) -> bool {
-        let delay = match self.tails.is_stopping {
+        let delay = match self.tails.lock().is_stopping() {
             true => self.delay.min(RETRY_DELAY),
             false => self.delay,
         };
@@ -250,6 +282,7 @@ impl Shipper {
         if self.batch.line_count() > 0 {
             return true;
         }
+        let mut tails = self.tails.lock();
         // The target may accept the configured sizes again.
         if self.accepted_requests >= REQUESTS_BEFORE_RAISE {
             self.accepted_requests = 0;
@@ -257,24 +290,45 @@ impl Shipper {
                 .batch_bytes_max
                 .saturating_mul(2)
                 .min(self.config.batch_bytes);
-            let line_bytes = self.tails.line_bytes_max.saturating_mul(2);
-            self.tails.line_bytes_max = line_bytes.min(self.config.line_bytes_max());
+            let line_bytes = tails.line_bytes_max().saturating_mul(2);
+            tails.set_line_bytes_max(line_bytes.min(self.config.line_bytes_max()));
         }
         self.batch.bytes_max = self.batch_bytes_max;
-        self.tails.fill(&mut self.batch);
+        tails.fill(&mut self.batch);
         self.batch.finish();
         self.refusals = 0;
-        self.read_at = Instant::now();
         self.batch.line_count() > 0
+    }
+
+    /// Sends the batch once, and saves the positions of earlier batches if that takes long.
+    async fn request(&mut self) -> SendResult {
+        self.probe.requested_at.store(now().0, Ordering::Relaxed);
+        let mut response = std::pin::pin!(self.sink.send(&mut self.batch));
+        let result = match timeout(SAVE_INTERVAL, &mut response).await {
+            Ok(result) => result,
+            // Only servers make a request wait, and what they have accepted is durable.
+            Err(_) => {
+                self.tails.lock().save_positions();
+                response.await
+            }
+        };
+        let requested_at = self.probe.requested_at.load(Ordering::Relaxed);
+        let mut status = self.probe.status.lock();
+        if status.failing_since == 0 && matches!(result, SendResult::Retry(_)) {
+            status.failing_since = requested_at;
+        }
+        self.probe.requested_at.store(0, Ordering::Relaxed);
+        result
     }
 
     /// Sends the batch once. Afterwards, it is empty unless it must be sent again as it is. Lines that the target did not
     /// store are read again.
     async fn send_batch(&mut self) {
-        let result = self.sink.send(&mut self.batch).await;
+        let result = self.request().await;
         self.sent_at = Instant::now();
         self.delay = Duration::ZERO;
         match result {
+            SendResult::Stored(unstored) if self.postpone_old_lines(&unstored) => self.read_again(),
             SendResult::Stored(unstored) => {
                 if !self.handle_stored(&unstored) {
                     self.handle_failure(&unstored.reason);
@@ -292,7 +346,7 @@ impl Shipper {
             }
             SendResult::Retry(retry) => {
                 self.handle_failure(&retry.reason);
-                if !self.handle_refusal(&retry) && self.read_at.elapsed() < TIMESTAMP_AGE_MAX {
+                if !self.handle_refusal(&retry) {
                     return;
                 }
                 self.read_again();
@@ -301,11 +355,32 @@ impl Shipper {
         self.batch.clear();
     }
 
+    /// Loki rejects old lines without naming them. Returns whether the batch has such lines, which get recent times. Loki
+    /// drops the copies of the other lines.
+    fn postpone_old_lines(&mut self, unstored: &Unstored) -> bool {
+        if self.config.to != Target::Loki || unstored.rejected_unnamed == 0 {
+            return false;
+        }
+        let mut tails = self.tails.lock();
+        let parts = self.batch.parts.iter();
+        let files = parts
+            .filter(|it| tails.postpone_old_lines(&it.path))
+            .count();
+        if files > 0 {
+            warn_rarely!(
+                (),
+                why = unstored.reason,
+                "Loki rejected old lines; sending them with recent times"
+            );
+        }
+        files > 0
+    }
+
     /// After several refusals, sends the lines of each file alone, because those of one file may be the cause. Returns
     /// whether this is so.
     fn handle_refusal(&mut self, retry: &Retry) -> bool {
         self.refusals += u32::from(retry.is_refused);
-        let refusals_max = match self.tails.is_refused_batch {
+        let refusals_max = match self.tails.lock().is_refused_batch {
             true => 1,
             false => REFUSALS_MAX,
         };
@@ -319,6 +394,7 @@ impl Shipper {
         let is_alone = self.batch.parts.len() == 1;
         for part in &self.batch.parts {
             self.tails
+                .lock()
                 .delay(&part.path, self.batch.body.len(), is_alone);
         }
         true
@@ -328,6 +404,7 @@ impl Shipper {
     fn handle_stored(&mut self, unstored: &Unstored) -> bool {
         let (mut lines, mut bytes, mut rejected) = (0, 0, unstored.rejected_unnamed);
         let is_before = |end: usize| move |line: &usize| *line < end;
+        let mut tails = self.tails.lock();
         for (at, part) in self.batch.parts.iter().enumerate() {
             let all = self.batch.lines_of(at);
             let next = unstored.waiting.partition_point(is_before(all.start));
@@ -340,20 +417,21 @@ impl Shipper {
             bytes += self.batch.bytes_of(done.clone());
             if !done.is_empty() {
                 if let Some((previous, end)) = &part.previous {
-                    self.positions.set(previous, *end);
+                    tails.accept(previous, *end);
                 }
-                self.positions
-                    .set(&part.path, self.batch.end_of(done.end - 1));
+                tails.accept(&part.path, self.batch.end_of(done.end - 1));
             }
             match waiting {
-                None => self.tails.resume(&part.path),
+                None => tails.resume(&part.path),
                 Some(_) => {
-                    self.tails.rewind(&self.batch, at, &self.positions);
-                    self.tails.delay(&part.path, self.batch.body.len(), true);
+                    tails.rewind(&part.path);
+                    tails.delay(&part.path, self.batch.body.len(), true);
                     self.refusal.clone_from(&unstored.reason);
                 }
             }
         }
+        let refused_files = tails.refused_files();
+        drop(tails);
         if rejected > 0 {
             warn!(
                 refused = rejected,
@@ -361,7 +439,7 @@ impl Shipper {
                 "the target rejected lines; they are not sent again"
             );
         }
-        let mut status = self.status.lock();
+        let mut status = self.probe.status.lock();
         status.lines += lines.saturating_sub(rejected);
         status.bytes += bytes;
         status.rejected += rejected;
@@ -371,8 +449,15 @@ impl Shipper {
         self.failures = 0;
         self.accepted_requests += 1;
         status.failing_since = 0;
-        status.refused_files = self.tails.refused_files();
-        let reason = match status.refused_files {
+        self.rejected_requests = match rejected >= lines {
+            true => self.rejected_requests.saturating_add(1),
+            false => 0,
+        };
+        status.all_rejected_at = match self.rejected_requests >= REJECTED_REQUESTS_MAX {
+            true => now().0,
+            false => 0,
+        };
+        let reason = match refused_files {
             0 => &unstored.reason,
             _ => &self.refusal,
         };
@@ -386,7 +471,7 @@ impl Shipper {
         let factor = 2_u32.saturating_pow(self.failures);
         self.delay = RETRY_DELAY.saturating_mul(factor).min(RETRY_DELAY_MAX);
         self.failures = self.failures.saturating_add(1);
-        let mut status = self.status.lock();
+        let mut status = self.probe.status.lock();
         reason.clone_into(&mut status.error);
         if status.failing_since == 0 {
             status.failing_since = now().0;
@@ -395,8 +480,8 @@ impl Shipper {
 
     /// Reads the lines of the batch again.
     fn read_again(&mut self) {
-        for part in 0..self.batch.parts.len() {
-            self.tails.rewind(&self.batch, part, &self.positions);
+        for part in &self.batch.parts {
+            self.tails.lock().rewind(&part.path);
         }
     }
 
@@ -407,7 +492,9 @@ impl Shipper {
         if self.batch.line_count() > 1 {
             self.batch_bytes_max = self.batch_bytes_max.min(bytes) / 2;
         } else if bytes > LINE_BYTES_MIN {
-            self.tails.line_bytes_max = self.tails.line_bytes_max.min(bytes) / 2;
+            let mut tails = self.tails.lock();
+            let line_bytes = tails.line_bytes_max().min(bytes) / 2;
+            tails.set_line_bytes_max(line_bytes);
         } else {
             self.handle_stored(&Unstored {
                 rejected: vec![0],
@@ -421,7 +508,7 @@ impl Shipper {
 
     /// Sends the lines again that the target has discarded because they are longer than `max` bytes, in shorter pieces.
     fn cut_lines(&mut self, max: usize) {
-        let waiting = match max < self.tails.line_bytes_max {
+        let waiting = match max < self.tails.lock().line_bytes_max() {
             true => self.batch.longer_than(max),
             false => Vec::new(),
         };
@@ -439,45 +526,60 @@ impl Shipper {
                 "the target discards long lines; cutting them from now on"
             );
             self.config.max_line_bytes = Some(max);
-            self.tails.line_bytes_max = max;
+            let mut tails = self.tails.lock();
+            tails.set_line_bytes_max(max);
             for part in &self.batch.parts {
-                self.tails.resume(&part.path);
+                tails.resume(&part.path);
             }
         }
     }
 
     fn save(&mut self) {
         // Make the accepted lines durable before the positions, so that a crash cannot lose lines.
-        let synced = self.sink.sync().map_err(|error| error_chain(&error));
-        let saved = synced.and_then(|()| {
-            self.positions
-                .save(&self.data_dir)
-                .map_err(|error| error_chain(&error))
-        });
-        if let Err(error) = saved {
-            warn!(
-                error,
-                "cannot save the positions in log files; lines are sent again after a restart"
-            );
+        match self.sink.sync() {
+            Ok(()) => self.tails.lock().save_positions(),
+            Err(error) => self.handle_failure(&error_chain(&error)),
         }
-        let mut status = self.status.lock();
-        status.files = self.tails.len();
-        status.pending_bytes = self.tails.pending_bytes();
-        status.lost_bytes = self.tails.lost_bytes;
-        status.refused_files = self.tails.refused_files();
+    }
+}
+
+impl ShipperProbe {
+    pub(crate) fn status(&self) -> ShipperStatus {
+        let (mut status, requested_at) = {
+            let status = self.status.lock();
+            (status.clone(), self.requested_at.load(Ordering::Relaxed))
+        };
+        let waited = now().0.saturating_sub(requested_at);
+        if requested_at > 0 && waited > RESPONSE_MS_MAX {
+            status.error = format!("no response for {} s", waited / 1000);
+            if status.failing_since == 0 {
+                status.failing_since = requested_at;
+            }
+        }
+        self.tails.lock().report(&mut status);
+        self.gaps.report(&mut status);
+        status
     }
 }
 
 impl RunningShipper {
     /// The current status.
     pub fn status(&self) -> ShipperStatus {
-        self.status.lock().clone()
+        self.probe.status()
     }
 
-    /// Saves the positions and stops the thread.
+    /// Whether one of its threads has ended, which only a bug or a lack of resources can cause.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.stop.is_closed() || self.tasks.is_closed()
+    }
+
+    /// Sends the last lines, saves the positions and stops the thread.
     pub async fn stop(self) {
         // This fails if the shipper has stopped already.
         let _ = self.stop.send(());
-        let _ = self.stopped.await;
+        let stopped = timeout(self.stop_timeout + STOP_GRACE, self.stopped).await;
+        if stopped.is_err() {
+            warn!("the target blocks a write; stopping without its last lines");
+        }
     }
 }

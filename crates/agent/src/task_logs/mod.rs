@@ -1,15 +1,19 @@
 //! Runs the collector of `tidings logs run` in the agent.
 
+mod gap_events;
+
 use std::path::Path;
 use std::thread::{self, JoinHandle};
 
-use tidings_logs::{Collector, Config as LogsConfig};
+use tidings_api::Backend;
+use tidings_logs::{Collector, Config as LogsConfig, GapPublisher};
 use tokio::sync::oneshot;
 use tokio::task::LocalSet;
 use tracing::error;
 
 use crate::config::Config;
 use crate::error::StartError;
+pub use gap_events::configured_gap_publisher;
 
 /// A running collector. It has a separate thread, because it reads and writes files most of the time.
 #[derive(Debug)]
@@ -20,11 +24,12 @@ pub(crate) struct TaskLogs {
 
 impl TaskLogs {
     /// `None` if `nomad.task_logs` is not set.
-    pub(crate) fn start(config: &Config) -> Result<Option<TaskLogs>, StartError> {
+    pub(crate) fn start(config: &Config, backend: Backend) -> Result<Option<TaskLogs>, StartError> {
         let Some(path) = &config.nomad.task_logs else {
             return Ok(None);
         };
-        let collector = collector(path).map_err(|reason| StartError::Logs {
+        let own_timeline = gap_events::agent_publisher(config, backend);
+        let collector = collector(path, own_timeline).map_err(|reason| StartError::Logs {
             path: path.clone(),
             reason,
         })?;
@@ -49,11 +54,17 @@ impl TaskLogs {
     }
 }
 
-fn collector(path: &Path) -> Result<Collector, String> {
+fn collector(path: &Path, own_timeline: GapPublisher) -> Result<Collector, String> {
     let text = tidings_text_file::read_document(path).map_err(|error| error.to_string())?;
     let made = LogsConfig::parse(&text).and_then(|config| {
         let nomad = config.nomad()?;
-        Collector::new(config, nomad)
+        let publisher = match config.gaps_to {
+            Some(_) => configured_gap_publisher(&config)?,
+            None => None,
+        };
+        let mut collector = Collector::new(config, nomad)?;
+        collector.publish_gaps(publisher.unwrap_or(own_timeline));
+        Ok(collector)
     });
     made.map_err(|error| crate::error_chain(&error))
 }
