@@ -11,7 +11,8 @@ use tidings_error_chain::error_chain;
 use tidings_nomad_client::{Allocation, Client, ClientStatus, Config as NomadConfig, Query};
 use tidings_rare_warning::warn_rarely;
 use tidings_vector_config::{
-    CollectionRules, Files, Generator, NodeInfo, OptionalField, Task, Time, Tracker, logs_dir,
+    CollectionRules, Files, Generator, NodeInfo, OptionalField, ReadProgress, Task, Time, Tracker,
+    logs_dir,
 };
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -29,6 +30,7 @@ use crate::read_progress::{LogReader, ProgressChecker, log_files};
 use crate::saved_state::SavedState;
 use crate::status::{CollectorStatus, JOB_PROBLEMS_MAX, RetainedAllocation};
 use crate::status_writer::StatusWriter;
+use crate::vector_stall::VectorStall;
 use crate::watch::{AllocationUpdate, watch_events, watch_lists};
 use crate::{Config, Error, Layout, OutDir, Sidecar, health_server, templates, vector};
 
@@ -74,6 +76,7 @@ pub struct Collector {
     is_listed: bool,
     /// Sources that Vector has not created yet, with the time at which they were written.
     unread_sources: BTreeMap<String, Instant>,
+    vector_stall: VectorStall,
     status: Arc<Mutex<CollectorStatus>>,
     shipper: Option<Shipper>,
     probe: Option<ShipperProbe>,
@@ -142,6 +145,7 @@ impl Collector {
             wrote_only_table: false,
             is_listed: false,
             unread_sources: BTreeMap::new(),
+            vector_stall: VectorStall::default(),
             status: Arc::default(),
             probe: shipper.as_ref().map(Shipper::probe),
             shipper,
@@ -687,7 +691,7 @@ impl Collector {
         changed
     }
 
-    /// Checks whether Vector has created the sources in its configuration. It may not run, or reject the configuration.
+    /// Checks whether Vector has created the sources in its configuration, and reads them. It may not run, or reject the configuration.
     fn check_sources(&mut self, now: Instant) {
         let (Some(data_dir), Some(generator)) = (&self.config.vector_data_dir, self.generator())
         else {
@@ -709,7 +713,14 @@ impl Collector {
         }
         let is_late = |since: &&Instant| now.duration_since(**since) > SOURCE_DELAY_MAX;
         let late = self.unread_sources.values().filter(is_late).count();
-        self.status.lock().unread_sources = late;
+        let reader = LogReader::Vector(data_dir, self.config.layout);
+        let mut checker = ProgressChecker::new(&self.config.alloc_dir, reader);
+        let is_stalled = self.vector_stall.check(data_dir, now, || {
+            let mut allocations = self.tracker.allocations().iter();
+            allocations.any(|(id, it)| matches!(checker.check(id, it), ReadProgress::Pending(_)))
+        });
+        let mut status = self.status.lock();
+        (status.unread_sources, status.is_vector_stalled) = (late, is_stalled);
     }
 
     /// Writes the configuration if it has changed. `refreshes_rows` writes the rows of the in-memory table in any case.

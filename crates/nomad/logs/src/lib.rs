@@ -31,6 +31,7 @@ mod status;
 mod status_writer;
 mod templates;
 mod vector;
+mod vector_stall;
 mod watch;
 
 pub use collector::{Collector, Plan};

@@ -142,3 +142,26 @@ impl Sidecar {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tidings_vector_config::{CollectionRules, Stream};
+
+    use super::*;
+
+    #[test]
+    fn settings_of_the_job_apply_to_other_tasks_or_are_reported() {
+        let sidecar = Sidecar::from_variables(|name| match name {
+            "NOMAD_META_logs_streams" => Some("stderr".to_owned()),
+            "NOMAD_META_logs_enabled" => Some("false".to_owned()),
+            _ => (!name.starts_with("NOMAD_META")).then(|| "x".to_owned()),
+        });
+        let sidecar = sidecar.unwrap();
+        let allocation = sidecar.allocation(&["web".to_owned()].into(), 1).unwrap();
+        let tasks = CollectionRules::default()
+            .select(&allocation, &sidecar.node)
+            .tasks;
+        assert!(tasks[0].collected && tasks[0].settings.streams() == [Stream::Stderr]);
+        assert!(sidecar.problems[0].contains("logs_enabled"));
+    }
+}

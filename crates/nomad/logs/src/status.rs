@@ -47,6 +47,9 @@ pub struct CollectorStatus {
     pub write_error: String,
     /// Sources in the configuration that Vector has not created for a minute.
     pub unread_sources: usize,
+    /// Whether Vector has read nothing for a minute, although there are unread lines.
+    #[serde(rename = "vector_stalled")]
+    pub is_vector_stalled: bool,
     /// Why the log files cannot be found. Empty if they can.
     pub alloc_dir_error: String,
     /// Invalid settings in jobs, latest last.
@@ -193,6 +196,10 @@ impl CollectorStatus {
                 "Vector does not read {} of its sources: it does not run, or rejects its configuration; see its log",
                 self.unread_sources
             ));
+        }
+        if self.is_vector_stalled {
+            let problem = "Vector has read no waiting line for a minute: it does not run, or its sinks accept nothing; see its log";
+            return Some(problem.to_owned());
         }
         let since = now_ms.saturating_sub(self.listed_at);
         let is_failing = self.nomad_failing_since > 0
