@@ -59,7 +59,7 @@ fn assert_complete_and_ordered(entries: &[Entry]) {
     }
 }
 
-/// Each line has a different time, at which the collector read it.
+/// Each line has a different time, at which it was written.
 fn assert_times_of_reading(entries: &[Entry], begun: Timestamp) {
     let times: Vec<Timestamp> = entries.iter().map(|entry| entry.at).collect();
     assert!(times.is_sorted_by(|one, next| one < next));

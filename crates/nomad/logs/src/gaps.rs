@@ -167,7 +167,7 @@ impl Loss {
         };
         let cause = match self.reason {
             LossReason::FilesDeleted => format!(
-                "Nomad deleted {files} while the collector was not running or could not open them"
+                "Nomad deleted {files} while the collector was not running, or before it could read the lines"
             ),
             LossReason::BacklogFull => format!(
                 "Nomad deleted {files} that the target had not accepted, beyond the limit max_deleted_bytes"

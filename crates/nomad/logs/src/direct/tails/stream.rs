@@ -167,7 +167,11 @@ impl LogStream {
                 continue;
             }
             let from = match next {
-                Some(_) => Some(from).filter(|it| *it > 0),
+                Some(_) => {
+                    let before = found.range(..first).next_back();
+                    let changed = before.and_then(|(_, it)| millis(it.modified()));
+                    changed.or(Some(from)).filter(|it| *it > 0)
+                }
                 None => self.dir_created_at(),
             };
             if next.is_some() || from.is_some_and(|created| created >= watching_since) {
