@@ -17,6 +17,7 @@ mod http;
 mod missing;
 mod network;
 mod nomad_cluster;
+mod otlp_receiver;
 mod pipeline;
 pub mod process;
 mod programs;
@@ -31,6 +32,7 @@ pub use http::{
 pub use missing::{installed_program, missing_requirement, path_from_env, require_root};
 pub use network::{Link, Namespace, NamespaceGuard, Network};
 pub use nomad_cluster::{NomadCluster, NomadOptions, OLDEST_NOMAD};
+pub use otlp_receiver::{OtlpReceiver, OtlpRequest};
 pub use pipeline::Pipeline;
 pub use programs::{GoClient, ProgramOutput, PythonClient, RunningProgram};
 pub use recorded::{RECORDINGS, RecordedFrame, publish_recording, recorded_frames};

@@ -7,23 +7,60 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-use crate::commands::{run, succeeds};
+use crate::commands::{output, run, succeeds};
 
 /// Install packages, which needs root.
 pub fn apt_install(packages: &[&str]) -> Result<()> {
+    println!("installing {} with apt-get", packages.join(", "));
+    update_lists()?;
+    apt_get("install", packages)
+}
+
+/// Unpacks a package into a folder, and installs only its dependencies.
+pub fn unpack_package(package: &str, folder: &Path) -> Result<()> {
+    println!("unpacking {package} into {}", folder.display());
+    update_lists()?;
+    if folder.exists() {
+        std::fs::remove_dir_all(folder)?;
+    }
+    std::fs::create_dir_all(folder)?;
+    run(Command::new("apt-get")
+        .args(["download", "-qq", package])
+        .current_dir(folder))
+    .with_context(|| format!("apt-get cannot download {package}"))?;
+    let archive = std::fs::read_dir(folder)?.next();
+    let archive = archive.context("apt-get has downloaded no file")??.path();
+    let depends = output(
+        Command::new("dpkg-deb")
+            .arg("--field")
+            .arg(&archive)
+            .arg("Depends"),
+    );
+    let depends = depends.with_context(|| format!("cannot read {}", archive.display()))?;
+    let _policy = NoServices::new()?;
+    apt_get("satisfy", &[&depends])?;
+    run(Command::new("dpkg-deb")
+        .arg("--extract")
+        .arg(&archive)
+        .arg(folder))
+}
+
+/// A fresh machine has no package lists yet.
+fn update_lists() -> Result<()> {
     if !succeeds(Command::new("apt-get").arg("--version")) {
         bail!("there is no apt-get here");
     }
-    println!("installing {} with apt-get", packages.join(", "));
-    // A fresh machine has no package lists yet.
-    run(Command::new("apt-get").args(["update", "-qq"])).context("apt-get update failed")?;
+    run(Command::new("apt-get").args(["update", "-qq"])).context("apt-get update failed")
+}
+
+fn apt_get(verb: &str, packages: &[&str]) -> Result<()> {
     run(Command::new("apt-get")
-        .args(["install", "-y", "-qq", "--no-install-recommends"])
+        .args([verb, "-y", "-qq", "--no-install-recommends"])
         .args(packages)
         .env("DEBIAN_FRONTEND", "noninteractive")
         // Some packages ignore the policy of `NoServices`, but start no service in the run level of a rescue system.
         .env("RUNLEVEL", "1"))
-    .context("apt-get install failed; it needs root")
+    .with_context(|| format!("apt-get {verb} failed; it needs root"))
 }
 
 /// Find a program, or install the package that has it. `version` is the argument that prints its version.

@@ -177,6 +177,7 @@ impl Attempt {
             SendOutcome::Accepted => None,
             SendOutcome::Gone { reason }
             | SendOutcome::Rejected { reason }
+            | SendOutcome::Discarded { reason, .. }
             | SendOutcome::Unprocessable { reason } => Some(reason),
             SendOutcome::Failed { error, .. } => Some(error),
         };

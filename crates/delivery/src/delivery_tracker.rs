@@ -184,6 +184,13 @@ impl DeliveryTracker {
         self.advance_past(position);
     }
 
+    /// Records that the webhook accepted some events of a batch, and discarded the others. `last` is the batch's last event.
+    pub fn record_discarded(&mut self, last: EventPosition, accepted: usize, discarded: usize) {
+        self.progress.accepted += accepted as u64;
+        self.progress.given_up += discarded as u64;
+        self.advance_past(last);
+    }
+
     /// Decides what to do after an attempt to send the current event.
     pub fn handle_outcome(
         &mut self,
@@ -198,7 +205,7 @@ impl DeliveryTracker {
                 self.progress.disabled = Some(Disabled { since: now, reason });
                 NextStep::Stop
             }
-            SendOutcome::Rejected { reason } => {
+            SendOutcome::Rejected { reason } | SendOutcome::Discarded { reason, .. } => {
                 // The webhook responds, so it is not failing.
                 self.progress.failing = None;
                 self.consecutive_given_up = 0;

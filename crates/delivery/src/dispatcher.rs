@@ -210,7 +210,15 @@ impl Dispatcher {
         self.update_breaker(&report);
         self.throttle.consume(report.accepted.max(1));
         self.pending.failed_batch = (report.accepted == 0).then_some(count);
-        let result = self.handle_report(report);
+        let result = match report.outcome {
+            SendOutcome::Discarded {
+                count: discarded, ..
+            } => {
+                self.give_up_batch(count, discarded, report.outcome);
+                Ok(())
+            }
+            _ => self.handle_report(report),
+        };
         self.log_attempts(attempts, result);
         if self.pending.is_letter_complete {
             self.record_dead_letter().await;
@@ -304,6 +312,22 @@ impl Dispatcher {
             );
         }
         self.apply(position, next)
+    }
+
+    /// Makes a dead letter of the first `count` events, because the webhook has discarded some without naming them.
+    fn give_up_batch(&mut self, count: usize, discarded: usize, outcome: SendOutcome) {
+        let ((_, time), now) = (self.pending.first(), self.replica.now());
+        let NextStep::GiveUp(reason) = self.tracker.handle_outcome(time, outcome, now) else {
+            return;
+        };
+        let batch: Vec<_> = self.pending.events.drain(..count).collect();
+        for event in &batch {
+            self.add_to_dead_letter(event.position, reason.clone());
+        }
+        let (last, discarded) = (batch[count - 1].position, discarded.min(count));
+        self.tracker
+            .record_discarded(last, count - discarded, discarded);
+        self.pending.failed_batch = None;
     }
 
     /// Applies the tracker's decision on the current event, which is at `position`.

@@ -23,7 +23,7 @@ use crate::network_url::stored_url;
 use crate::owner::{APPLICATION_PREFIX, Owner};
 use crate::progress::{Progress, RecordedProgress, WebhookState};
 use crate::server_assignment::ACTIVE_SERVERS_RECORD;
-use crate::webhook::{Secret, Webhook, WebhookError};
+use crate::webhook::{Format, Secret, Webhook, WebhookError};
 use crate::webhook_change::{StartPosition, WebhookChange};
 
 /// Limit of registered webhooks.
@@ -85,6 +85,11 @@ pub enum RegisterError {
         /// See [`Owner::problem`].
         problem: String,
     },
+    /// A server of an earlier version would ignore the webhook.
+    #[error(
+        "earlier versions cannot deliver the format otlp: upgrade all servers first, and remove timeline.allow_downgrade"
+    )]
+    FormatNeedsUpgrade,
     /// The limit of webhooks is reached.
     #[error("the limit of {WEBHOOKS_MAX} webhooks is reached: remove some first")]
     TooMany,
@@ -364,6 +369,10 @@ pub fn commands_to_register(
     let webhook_before = before.as_ref().map(|before| &before.webhook);
     let (paused, has_new_owner) = (change.paused, change.new_owner.is_some());
     let mut webhook = change.apply(&name, webhook_before)?;
+    // Once IDs count per namespace, no server without this format can be in the cluster.
+    if webhook.format == Format::Otlp && !view.ids_per_namespace {
+        return Err(RegisterError::FormatNeedsUpgrade);
+    }
     // A webhook that has lost its owner can still be paused, and changed by those who do not take it over.
     let had_problem = before.as_ref().is_some_and(|it| it.owner.problem.is_some());
     let must_work = paused.map_or(has_new_owner || !had_problem, |paused| !paused);

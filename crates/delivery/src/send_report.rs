@@ -43,6 +43,14 @@ pub enum SendOutcome {
         /// The sink's response, as a sentence.
         reason: String,
     },
+    /// The sink has discarded some or all of the events that were sent together. It does not say which, and forbids a
+    /// retry.
+    Discarded {
+        /// How many it has discarded.
+        count: usize,
+        /// The sink's response, as a sentence.
+        reason: String,
+    },
     /// The sink cannot process this event, as it says. That is true only if it can process others.
     Unprocessable {
         /// The sink's response, as a sentence.

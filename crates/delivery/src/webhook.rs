@@ -132,6 +132,8 @@ pub enum Format {
     Slack,
     /// The output of a template.
     Template,
+    /// Log records of OpenTelemetry, as protobuf.
+    Otlp,
 }
 
 /// Certificates for TLS connections to a webhook, in PEM.
@@ -153,7 +155,7 @@ pub struct Tls {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Pace {
-    /// Limit of events in one request. Requests with more than one event contain a JSON array.
+    /// Limit of events in one request. Requests with more than one event contain a JSON array, except in OTLP.
     pub batch: usize,
     /// How long an event waits for its batch to fill, in milliseconds.
     pub batch_wait_ms: u64,

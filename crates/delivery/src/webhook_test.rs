@@ -104,6 +104,7 @@ impl WebhookTestResult {
             SendOutcome::Accepted => None,
             SendOutcome::Gone { reason }
             | SendOutcome::Rejected { reason }
+            | SendOutcome::Discarded { reason, .. }
             | SendOutcome::Unprocessable { reason } => Some(reason),
             SendOutcome::Failed { error, .. } => Some(error),
         };

@@ -2,6 +2,7 @@
 
 mod kafka;
 mod nats;
+mod otlp;
 mod owners;
 mod proxy;
 mod receiver;

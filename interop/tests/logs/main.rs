@@ -7,10 +7,12 @@ mod nomad;
 #[path = "../../../crates/nomad/logs/tests/vector/mod.rs"]
 mod vector;
 
+mod clickhouse;
 mod deployment;
 mod interruptions;
 mod loki;
 mod node;
+mod otlp;
 mod receiver;
 mod shipping;
 mod short_tasks;

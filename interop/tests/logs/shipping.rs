@@ -18,7 +18,7 @@ fn line(number: usize) -> String {
 }
 
 /// A task writes lines while collector and receiver are stopped and restarted. Returns the lines that the receiver has.
-fn ship_across_restarts<P: LogServer>(direct: impl Fn(&str) -> String) -> Result<Vec<Entry>> {
+pub fn ship_across_restarts<P: LogServer>(direct: impl Fn(&str) -> String) -> Result<Vec<Entry>> {
     let mut receiver = Receiver::<P>::start()?;
     let node = Node::start()?;
     node.nomad
@@ -52,7 +52,7 @@ fn ship_across_restarts<P: LogServer>(direct: impl Fn(&str) -> String) -> Result
     Ok(entries)
 }
 
-fn assert_complete_and_ordered(entries: &[Entry]) {
+pub fn assert_complete_and_ordered(entries: &[Entry]) {
     assert_eq!(entries.len(), 5 * PART);
     for (number, entry) in entries.iter().enumerate() {
         assert_eq!(entry.line, line(number));

@@ -16,7 +16,7 @@ pub(crate) trait Encoder: Send + Sync {
         None
     }
 
-    /// The content type of a single event, or of a JSON array of events if `batch` is set. `None` if the format does
+    /// The content type of a single event, or of several events if `batch` is set. `None` if the format does
     /// not support batches.
     fn content_type(&self, batch: bool) -> Option<&str>;
 }

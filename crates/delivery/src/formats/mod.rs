@@ -12,6 +12,7 @@ mod event;
 mod frame;
 mod gluster;
 mod markup;
+mod otlp;
 mod slack;
 mod template;
 
@@ -37,6 +38,7 @@ impl Format {
             }
             Format::Frame => Box::new(frame::FrameEncoder),
             Format::CloudEvents => Box::new(cloudevent::CloudEventEncoder),
+            Format::Otlp => Box::new(otlp::OtlpEncoder::new(webhook)?),
             Format::Slack => Box::new(slack::ChatEncoder::new(webhook)?),
             Format::Template => Box::new(template::TemplateEncoder::new(webhook)?),
         })
@@ -45,6 +47,7 @@ impl Format {
     /// Names of the supported options.
     pub(crate) fn options(self) -> &'static [&'static str] {
         match self {
+            Format::Otlp => otlp::OPTIONS,
             Format::Slack => slack::OPTIONS,
             Format::Template => template::OPTIONS,
             _ => &[],

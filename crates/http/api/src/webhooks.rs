@@ -599,9 +599,9 @@ fn keeps_changing() -> ApiError {
 impl From<RegisterError> for ApiError {
     fn from(error: RegisterError) -> ApiError {
         let (status, code) = match error {
-            RegisterError::Webhook(_) | RegisterError::OwnerLacksAccess { .. } => {
-                (StatusCode::BAD_REQUEST, "webhook_invalid")
-            }
+            RegisterError::Webhook(_)
+            | RegisterError::OwnerLacksAccess { .. }
+            | RegisterError::FormatNeedsUpgrade => (StatusCode::BAD_REQUEST, "webhook_invalid"),
             RegisterError::Unknown { .. } => (StatusCode::NOT_FOUND, "no_webhook"),
             RegisterError::NoLetter { .. } => (StatusCode::NOT_FOUND, "no_dead_letter"),
             RegisterError::NoAttempt { .. } => (StatusCode::NOT_FOUND, "no_attempt"),

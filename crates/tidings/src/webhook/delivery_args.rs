@@ -65,7 +65,7 @@ pub struct DeliveryArgs {
     /// File with the key of the client certificate; '' removes it
     #[arg(long, value_name = "FILE")]
     pub cert_key: Option<String>,
-    /// Largest number of events per request; more than 1 are sent as a JSON array
+    /// Largest number of events per request; more than 1 are sent as a JSON array, or as one request of OTLP
     #[arg(long, value_name = "EVENTS")]
     pub batch: Option<usize>,
     /// How long an event waits for others in the same request, such as 100ms
@@ -122,6 +122,8 @@ pub enum BodyFormat {
     Slack,
     /// The output of --template
     Template,
+    /// Log records of OpenTelemetry (OTLP over HTTP)
+    Otlp,
 }
 
 impl DeliveryArgs {

@@ -4,6 +4,7 @@ mod chat_response;
 mod connection;
 mod connection_limit;
 mod excerpt;
+mod otlp_response;
 mod target;
 
 use std::fmt::Write as _;
@@ -16,6 +17,7 @@ use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, LOCATION, USER_A
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, Uri};
 use http_body_util::Full;
 use tidings_gluster::webhook_token;
+use tidings_otlp::ExportResult;
 use tidings_retry_after::retry_after;
 use tokio::time::timeout;
 
@@ -23,7 +25,7 @@ use crate::outgoing_event::OutgoingEvent;
 use crate::send_report::{SendOutcome, SendReport};
 use crate::signing::SigningKeys;
 use crate::sinks::sink::{SendFuture, Sink};
-use crate::webhook::{Secret, Webhook};
+use crate::webhook::{Format, Secret, Webhook};
 
 use connection::Connection;
 use connection_limit::ConnectionSlot;
@@ -70,6 +72,10 @@ pub(crate) struct HttpSink {
     reject_on: Vec<u16>,
     /// Whether the body of a 2xx response can reject the event.
     is_chat: bool,
+    /// Whether batches and responses are those of OTLP.
+    is_otlp: bool,
+    /// Whether statuses that reject events count as an outage.
+    retries_errors: bool,
 }
 
 // === impl HttpSink ===
@@ -78,7 +84,7 @@ impl HttpSink {
     /// # Errors
     /// The webhook is invalid. The error is a sentence without a period.
     pub fn new(dialer: Dialer, webhook: &Webhook) -> Result<HttpSink, String> {
-        let uri = request_uri(&webhook.url)?;
+        let uri = target::uri_of(webhook)?;
         let encoder = webhook.format.encoder(webhook)?;
         let batch = webhook.pace.batch;
         let content_type = encoder.content_type(batch > 1);
@@ -113,6 +119,8 @@ impl HttpSink {
             timeout: webhook.pace.timeout(),
             reject_on: webhook.pace.give_up_on.clone(),
             is_chat: chat_response::is_chat(webhook),
+            is_otlp: webhook.format == Format::Otlp,
+            retries_errors: webhook.pace.give_up_tries == 0,
         })
     }
 
@@ -130,7 +138,7 @@ impl HttpSink {
             self.slot = self.dialer.limit.acquire().await;
         }
         let limit = self.timeout;
-        let exchange = self.exchange(request.map(Full::new));
+        let exchange = self.exchange(request.map(Full::new), events.len());
         let report = match timeout(limit, exchange).await {
             Ok(report) => report,
             Err(_) => SendReport::failed(format!("no response within {} s", limit.as_secs())),
@@ -162,7 +170,7 @@ impl HttpSink {
         }
     }
 
-    async fn exchange(&mut self, request: Request<Full<Bytes>>) -> SendReport {
+    async fn exchange(&mut self, request: Request<Full<Bytes>>, events: usize) -> SendReport {
         // Taken out, so that dropping this future in the middle of an exchange closes the connection.
         let mut reusable = self.connection.take();
         if let Some(connection) = &mut reusable
@@ -183,14 +191,14 @@ impl HttpSink {
             Err(error) => return SendReport::failed(error_chain(&error)),
         };
         let mut outcome = outcome(response.status(), response.headers());
-        let status = Some(response.status().as_u16());
+        let status = response.status().as_u16();
         let location = response.headers().get(LOCATION);
         let location = location
             .filter(|_| response.status().is_redirection())
             .cloned();
         let mut start = Vec::new();
         let is_body_needed = self.is_chat && outcome == SendOutcome::Accepted;
-        let start_max = match is_body_needed {
+        let start_max = match is_body_needed || self.is_otlp {
             true => RESPONSE_BYTES_MAX,
             false => secrets.body_bytes(),
         };
@@ -206,13 +214,18 @@ impl HttpSink {
             }
             Err(_) => {}
         }
-        if is_body_needed {
+        if self.is_otlp {
+            let result = ExportResult::of(status, &start);
+            outcome =
+                otlp_response::outcome(outcome, &result, events, self.retries_errors, &secrets);
+            start = result.message.into_bytes();
+        } else if is_body_needed {
             outcome = chat_response::outcome(&start, &secrets);
         }
         SendReport {
             accepted: usize::from(outcome == SendOutcome::Accepted),
             outcome,
-            status,
+            status: Some(status),
             response: secrets.excerpt(location.as_ref(), &start),
         }
     }
@@ -221,6 +234,7 @@ impl HttpSink {
         let (first, body) = match events {
             [] => return Err("there are no events".to_owned()),
             [event] if self.batch <= 1 => (event, event.body.clone()),
+            [first, ..] if self.is_otlp => (first, concatenation(events)),
             [first, ..] => (first, json_array(events)),
         };
         // Derived from the events, so that a retry of the same batch has the same ID.
@@ -291,6 +305,11 @@ impl Sink for HttpSink {
         self.connection.take_if(|connection| connection.is_idle());
         self.release_slot();
     }
+}
+
+fn concatenation(events: &[OutgoingEvent]) -> Bytes {
+    let bodies: Vec<&[u8]> = events.iter().map(|event| &*event.body).collect();
+    bodies.concat().into()
 }
 
 fn json_array(events: &[OutgoingEvent]) -> Bytes {

@@ -2,7 +2,7 @@ use http::Uri;
 
 use crate::network_url::parse_network_url;
 use crate::tls;
-use crate::webhook::{Webhook, WebhookError};
+use crate::webhook::{Format, Webhook, WebhookError};
 
 /// Checks the URL, the format and the certificates.
 ///
@@ -18,6 +18,18 @@ pub(crate) fn check(webhook: &Webhook) -> Result<(), WebhookError> {
         return Err(WebhookError::Options(sentence.to_owned()));
     }
     tls::check(&webhook.tls).map_err(WebhookError::Options)
+}
+
+/// The URL of a webhook's requests. For OTLP, a URL without a path gets the default one.
+///
+/// # Errors
+/// As [`request_uri`].
+pub(super) fn uri_of(webhook: &Webhook) -> Result<Uri, &'static str> {
+    let mut url = parse_network_url(&webhook.url)?;
+    if webhook.format == Format::Otlp && url.path() == "/" {
+        url.set_path(tidings_otlp::LOGS_PATH);
+    }
+    request_uri(url.as_str())
 }
 
 /// The URL in the form that requests need.

@@ -320,8 +320,8 @@ fn webhook_change() -> Value {
     let number = |min: u64, max: u64, default: u64, description: &str| json!({ "type": "integer", "minimum": min, "maximum": max, "default": default, "description": description });
     json!({ "type": "object", "additionalProperties": false, "properties": {
         "Url": { "type": "string", "format": "uri", "description": "http://, https://, exec:/program argument, file:/path, nats://host/subject or kafka://host/topic. Required for a new webhook." },
-        "Format": { "type": "string", "default": "event", "enum": ["event", "frame", "cloudevents", "gluster", "slack", "template"],
-            "description": "event: one event, as on the timeline. frame: all events of a transaction. cloudevents: a CloudEvent. gluster: only GlusterFS events, as glustereventsd posts them. slack: a chat message. template: the output of the option template." },
+        "Format": { "type": "string", "default": "event", "enum": ["event", "frame", "cloudevents", "gluster", "slack", "template", "otlp"],
+            "description": "event: one event, as on the timeline. frame: all events of a transaction. cloudevents: a CloudEvent. gluster: only GlusterFS events, as glustereventsd posts them. slack: a chat message. template: the output of the option template. otlp: log records of OpenTelemetry, as protobuf." },
         "Options": { "type": "object", "additionalProperties": { "type": "string" },
             "description": "Further options of the format and of the kind of sink." },
         "Topics": { "type": "array", "items": { "type": "string" }, "description": "Topic, Topic:key or *:key. Empty: all events." },
@@ -337,7 +337,7 @@ fn webhook_change() -> Value {
         "Ca": text("CA certificates in PEM that must have signed the webhook's certificate. Default: the system's CA certificates."),
         "Certificate": text("Client certificate in PEM."),
         "CertificateKey": text("Private key of the client certificate in PEM."),
-        "Batch": number(1, BATCH_MAX as u64, 1, "Maximum number of events per request. If greater than 1, the body is a JSON array."),
+        "Batch": number(1, BATCH_MAX as u64, 1, "Maximum number of events per request. If greater than 1, the body is a JSON array, except in the format otlp."),
         "BatchWaitMs": number(0, 60_000, 0, "How long an event waits for others to fill the batch."),
         "Rate": number(0, u32::MAX.into(), 0, "Maximum number of events per second. 0: no limit."),
         "Lanes": number(1, LANES_MAX.into(), 1, "Number of concurrent requests. If greater than 1, only events with the same key stay in order."),

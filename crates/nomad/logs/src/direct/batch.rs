@@ -7,6 +7,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::config::{DirectConfig, Target};
 use super::json::push_escaped;
+use super::targets::{OpenResource, OtlpEnvelope, push_row, row_prefix};
 use super::time_text::TimeText;
 
 /// Bytes that end a request for Loki.
@@ -25,6 +26,8 @@ pub(crate) struct Batch {
     line_ends: Vec<LineEnd>,
     /// The stream of the latest line, for Loki.
     open_stream: Option<OpenStream>,
+    /// The same for OTLP.
+    open_resource: OpenResource,
     time_text: TimeText,
 }
 
@@ -57,6 +60,8 @@ enum Encoding {
     Lines,
     Loki { labels: Vec<String>, metadata: bool },
     Bulk { index: String },
+    ClickHouse,
+    Otlp,
 }
 
 /// The encoded text around the lines of one file. It is the same for all of them.
@@ -69,6 +74,8 @@ pub(crate) struct Envelope {
     cut_suffix: Vec<u8>,
     /// Makes the IDs of lines unique among files.
     path_hash: u128,
+    /// For OTLP, instead of all other fields.
+    otlp: Option<Arc<OtlpEnvelope>>,
 }
 
 /// A line without its line feed.
@@ -100,6 +107,8 @@ impl Batch {
             Target::Elasticsearch => Encoding::Bulk {
                 index: config.index.clone(),
             },
+            Target::ClickHouse => Encoding::ClickHouse,
+            Target::Otlp => Encoding::Otlp,
         };
         Batch {
             encoding,
@@ -108,6 +117,7 @@ impl Batch {
             parts: Vec::new(),
             line_ends: Vec::new(),
             open_stream: None,
+            open_resource: OpenResource::default(),
             time_text: TimeText::default(),
         }
     }
@@ -127,6 +137,14 @@ impl Batch {
                 }
             }
             Encoding::Loki { labels, .. } => loki_envelope(fields, labels),
+            Encoding::ClickHouse => Envelope {
+                prefix: row_prefix(fields, path),
+                ..Envelope::default()
+            },
+            Encoding::Otlp => Envelope {
+                otlp: Some(Arc::new(OtlpEnvelope::new(fields, path))),
+                ..Envelope::default()
+            },
         }
     }
 
@@ -158,12 +176,23 @@ impl Batch {
     /// Adds a line to the latest part. Returns `false` if the batch has no space for it.
     pub(crate) fn push(&mut self, envelope: &Envelope, line: &Line<'_>) -> bool {
         let timestamp = line.timestamp;
+        if let Some(otlp) = &envelope.otlp {
+            self.open_resource.select(&mut self.body, otlp);
+        }
         let length = self.body.len();
-        let end = match self.encoding {
-            Encoding::Loki { .. } => {
+        let end = match (&self.encoding, &envelope.otlp) {
+            (Encoding::Loki { .. }, _) => {
                 self.push_to_loki(envelope, line, timestamp);
                 LOKI_END.len()
             }
+            (Encoding::ClickHouse, _) => {
+                self.body.extend_from_slice(&envelope.prefix);
+                push_row(&mut self.body, line.text, line.offset, line.is_cut);
+                self.time_text.push(&mut self.body, timestamp);
+                self.body.extend_from_slice(b"\"}\n");
+                0
+            }
+            (_, Some(otlp)) => otlp.push(&mut self.body, line.text, timestamp, line.is_cut),
             _ => {
                 self.push_object(envelope, line, timestamp);
                 0
@@ -255,6 +284,7 @@ impl Batch {
         if self.open_stream.is_some() {
             self.body.extend_from_slice(LOKI_END);
         }
+        self.open_resource.close(&mut self.body);
     }
 
     pub(crate) fn clear(&mut self) {
@@ -262,6 +292,7 @@ impl Batch {
         self.parts.clear();
         self.line_ends.clear();
         self.open_stream = None;
+        self.open_resource = OpenResource::default();
     }
 
     /// The lines of a part.
@@ -315,6 +346,6 @@ fn loki_envelope(fields: &Map<String, Value>, labels: &[String]) -> Envelope {
         suffix: suffix(false).into_bytes(),
         cut_prefix: prefix(true).into_bytes(),
         cut_suffix: suffix(true).into_bytes(),
-        path_hash: 0,
+        ..Envelope::default()
     }
 }

@@ -1,3 +1,4 @@
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -15,7 +16,7 @@ use crate::{Error, TimeSpan};
 pub struct DirectConfig {
     /// Type of the target.
     pub to: Target,
-    /// URL of Loki or Elasticsearch, such as `http://loki:3100`. The API's path is inserted before a `?`.
+    /// URL of the server, such as `http://loki:3100`. The API's path is inserted before a `?`.
     #[serde(default)]
     pub url: String,
     /// File for `to = "file"`.
@@ -33,6 +34,12 @@ pub struct DirectConfig {
     /// File with user name and password in this form.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http_auth_file: Option<PathBuf>,
+    /// Further headers of each request, such as an API key.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub headers: BTreeMap<String, String>,
+    /// File with further headers, one `name: value` in each line.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub headers_file: Option<PathBuf>,
     /// PEM file with the CA certificates to trust, or with the target's self-signed certificate. `None`: the system's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls_ca: Option<PathBuf>,
@@ -48,6 +55,9 @@ pub struct DirectConfig {
     /// Index or data stream of Elasticsearch.
     #[serde(default = "default_index")]
     pub index: String,
+    /// Table of ClickHouse, as `NAME` or `DATABASE.NAME`. `None`: `nomad_logs`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub table: Option<String>,
     /// Fields that become labels in Loki. All others become structured metadata.
     #[serde(default = "default_labels")]
     pub labels: Vec<String>,
@@ -71,7 +81,7 @@ impl DirectConfig {
     /// Longest line, in bytes.
     pub(crate) fn line_bytes_max(&self) -> usize {
         let default = match self.to {
-            Target::Loki => LOKI_LINE_BYTES_MAX,
+            Target::Loki | Target::Otlp => LOKI_LINE_BYTES_MAX,
             _ => LINE_BYTES_MAX,
         };
         self.max_line_bytes.unwrap_or(default).max(1)
@@ -82,6 +92,7 @@ impl DirectConfig {
         let all = [
             &self.token_file,
             &self.http_auth_file,
+            &self.headers_file,
             &self.tls_ca,
             &self.tls_cert,
             &self.tls_key,
@@ -99,6 +110,50 @@ impl DirectConfig {
         let file = self.http_auth_file.as_ref();
         secret("http_auth", self.http_auth.as_ref(), file)
     }
+
+    /// The further headers, from the configuration and from their file.
+    pub(crate) fn read_headers(&self) -> Result<Vec<(String, String)>, Error> {
+        let mut headers: Vec<_> = self.headers.clone().into_iter().collect();
+        let text = secret("headers", None, self.headers_file.as_ref())?.unwrap_or_default();
+        for line in text.lines().filter(|line| !line.trim().is_empty()) {
+            let (name, value) = line
+                .split_once(':')
+                .ok_or_else(|| invalid("needs `name: value` in each line of headers_file"))?;
+            headers.push((name.trim().to_owned(), value.trim().to_owned()));
+        }
+        Ok(headers)
+    }
+
+    /// Rejects a setting that has no effect with the target. Combinations that earlier versions accepted remain valid.
+    pub(crate) fn check_unused(&self) -> Result<(), Error> {
+        let is_local = matches!(self.to, Target::File | Target::Stdout);
+        let is_clickhouse = self.to == Target::ClickHouse;
+        let is_strict = is_clickhouse || self.to == Target::Otlp;
+        let settings = [
+            ("table", self.table.is_some() && !is_clickhouse),
+            ("headers", !self.headers.is_empty() && is_local),
+            ("headers_file", self.headers_file.is_some() && is_local),
+            ("tenant", self.tenant.is_some() && is_clickhouse),
+            ("path", self.path.is_some() && is_strict),
+            ("index", self.index != default_index() && is_strict),
+            ("labels", self.labels != default_labels() && is_strict),
+            (
+                "structured_metadata",
+                !self.structured_metadata && is_strict,
+            ),
+        ];
+        match settings.into_iter().find(|(_, is_unused)| *is_unused) {
+            Some((name, _)) => Err(invalid(&format!(
+                "has {name}, which has no effect with this target; remove it"
+            ))),
+            None => Ok(()),
+        }
+    }
+}
+
+/// An error in this table. `what` is the rest of a sentence.
+pub(crate) fn invalid(what: &str) -> Error {
+    Error::Settings(format!("[logs.direct] {what}"))
 }
 
 fn secret(
@@ -129,7 +184,7 @@ fn secret(
     Ok(Some(text))
 }
 
-/// Since version 3.0, Loki discards longer lines by default.
+/// Since version 3.0, Loki discards longer lines by default, also if they come over OTLP.
 const LOKI_LINE_BYTES_MAX: usize = 256 << 10;
 const LINE_BYTES_MAX: usize = 1 << 20;
 
@@ -152,6 +207,10 @@ pub enum Target {
     Loki,
     /// Elasticsearch, OpenSearch, and other servers with the `_bulk` API.
     Elasticsearch,
+    /// A table of ClickHouse, over its HTTP interface.
+    ClickHouse,
+    /// A receiver of OpenTelemetry's protocol over HTTP.
+    Otlp,
     /// A file with a JSON object in each line.
     File,
     /// Standard output, in the same format.
@@ -185,6 +244,21 @@ fn default_batch_bytes() -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn setting_of_another_target_is_rejected() {
+        let check = |to: &str, setting: &str| {
+            let config: DirectConfig = toml::from_str(&format!("to = {to:?}\n{setting}")).unwrap();
+            config.check_unused().map_err(|error| error.to_string())
+        };
+        assert_eq!(check("clickhouse", "table = 'a'"), Ok(()));
+        assert_eq!(check("otlp", "tenant = 'a'"), Ok(()));
+        assert_eq!(check("loki", "index = 'a'"), Ok(()));
+        assert!(check("loki", "table = 'a'").unwrap_err().contains("table"));
+        assert!(check("clickhouse", "index = 'a'").is_err());
+        assert!(check("otlp", "labels = []").is_err());
+        assert!(check("stdout", "headers.a = 'b'").is_err());
+    }
 
     #[test]
     fn secrets_come_from_the_configuration_or_from_a_file() {

@@ -1,7 +1,7 @@
 //! Ships logs without Vector.
 //!
 //! ```text
-//!   log files ──LogTails──▶ Batch ──Sink──▶ Loki, Elasticsearch, a file or standard output
+//!   log files ──LogTails──▶ Batch ──Sink──▶ a log server (`targets/`), a file or standard output
 //!                  ▲                 │
 //!                  └── Positions ◀───┘  advance when the target accepts the batch
 //! ```
@@ -15,9 +15,11 @@ mod http;
 mod json;
 mod line_time;
 mod positions;
+mod send_result;
 mod shipper;
 mod sink;
 mod tails;
+mod targets;
 mod time_text;
 
 pub use config::{DirectConfig, Target};

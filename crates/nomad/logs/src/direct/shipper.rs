@@ -14,8 +14,8 @@ use tracing::{info, warn};
 
 use super::batch::Batch;
 use super::config::{DirectConfig, Target};
-use super::http::{Retry, SendResult, Unstored};
 use super::positions::Positions;
+use super::send_result::{RETRY_AFTER_MAX, Retry, SendResult, Unstored, with_jitter};
 use super::sink::Sink;
 use super::tails::{LogTails, start_finder};
 use crate::collector::now;
@@ -326,7 +326,7 @@ impl Shipper {
     async fn send_batch(&mut self) {
         let result = self.request().await;
         self.sent_at = Instant::now();
-        self.delay = Duration::ZERO;
+        self.delay = self.sink.pause_after(&self.batch);
         match result {
             SendResult::Stored(unstored) if self.postpone_old_lines(&unstored) => self.read_again(),
             SendResult::Stored(unstored) => {
@@ -386,7 +386,7 @@ impl Shipper {
         };
         if self.refusals < refusals_max {
             if let Some(after) = retry.after {
-                self.delay = after.clamp(RETRY_DELAY, RETRY_DELAY_MAX);
+                self.delay = after.clamp(RETRY_DELAY, RETRY_AFTER_MAX);
             }
             return false;
         }
@@ -469,7 +469,7 @@ impl Shipper {
     fn handle_failure(&mut self, reason: &str) {
         warn_rarely!(reason, why = reason, "cannot send logs; retrying");
         let factor = 2_u32.saturating_pow(self.failures);
-        self.delay = RETRY_DELAY.saturating_mul(factor).min(RETRY_DELAY_MAX);
+        self.delay = with_jitter(RETRY_DELAY.saturating_mul(factor).min(RETRY_DELAY_MAX));
         self.failures = self.failures.saturating_add(1);
         let mut status = self.probe.status.lock();
         reason.clone_into(&mut status.error);

@@ -2,12 +2,14 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use bytes::Bytes;
 
 use super::batch::Batch;
 use super::config::{DirectConfig, Target};
-use super::http::{HttpSink, SendResult};
+use super::send_result::SendResult;
+use super::targets::HttpSink;
 use crate::Error;
 
 /// The target of batches.
@@ -25,6 +27,7 @@ pub(crate) struct FileSink {
 
 impl Sink {
     pub(crate) fn new(config: &DirectConfig) -> Result<Sink, Error> {
+        config.check_unused()?;
         Ok(match config.to {
             Target::Stdout => Sink::Stdout,
             Target::File => {
@@ -34,7 +37,9 @@ impl Sink {
                 })?;
                 Sink::File(FileSink { path, file: None })
             }
-            Target::Loki | Target::Elasticsearch => Sink::Http(Box::new(HttpSink::new(config)?)),
+            Target::Loki | Target::Elasticsearch | Target::ClickHouse | Target::Otlp => {
+                Sink::Http(Box::new(HttpSink::new(config)?))
+            }
         })
     }
 
@@ -43,9 +48,13 @@ impl Sink {
         let written = match self {
             Sink::Http(sink) => {
                 let body = Bytes::from(std::mem::take(&mut batch.body));
-                let result = sink.post(body.clone()).await;
+                let mut result = sink.post(body.clone()).await;
                 // Keep the body for a retry. The request has ended, so this reuses the memory without a copy.
                 batch.body = body.into();
+                if let SendResult::Stored(unstored) = &mut result {
+                    let lines = batch.line_count() as u64;
+                    unstored.rejected_unnamed = unstored.rejected_unnamed.min(lines);
+                }
                 return result;
             }
             Sink::Stdout => io::stdout().lock().write_all(&batch.body),
@@ -54,6 +63,14 @@ impl Sink {
         match written {
             Ok(()) => SendResult::stored(),
             Err(error) => SendResult::unreachable(error.to_string()),
+        }
+    }
+
+    /// How long to collect lines after this batch.
+    pub(crate) fn pause_after(&self, batch: &Batch) -> Duration {
+        match self {
+            Sink::Http(sink) => sink.pause_after(batch.body.len(), batch.bytes_max),
+            _ => Duration::ZERO,
         }
     }
 
