@@ -176,7 +176,11 @@ impl NomadCluster {
         if options.program == OLDEST_NOMAD {
             nomad.wait_until("a leader", |nomad| {
                 let config = nomad.get("/v1/operator/scheduler/configuration");
-                config.is_ok_and(|config| config["SchedulerConfig"].is_object())
+                match config {
+                    Ok(config) => config["SchedulerConfig"].is_object(),
+                    // Only a leader checks the token, which does not exist yet.
+                    Err(error) => error.to_string().starts_with("status 403"),
+                }
             })?;
         } else {
             // Nodes and tasks are accepted only when the servers have signing keys.

@@ -41,7 +41,8 @@ fn allow(nomad: &NomadCluster, names: &[&str]) -> Result<()> {
         "node" => "node {\n policy = \"read\"\n}\n".to_owned(),
         name => format!("namespace {name:?} {{\n policy = \"read\"\n}}\n"),
     };
-    let rules: String = names.iter().map(rule).collect();
+    // A policy cannot be empty.
+    let rules = names.iter().map(rule).collect::<String>() + "agent {\n policy = \"read\"\n}\n";
     nomad.apply(&["acl", "policy", "apply", "follow"], &rules)
 }
 
@@ -216,11 +217,12 @@ fn new_namespace_downtime_and_restore_of_oldest_nomad_leave_no_silent_gap() -> R
     follow_new_namespace_downtime_and_restore(OLDEST_NOMAD)
 }
 
-fn follow_changing_policy(program: &'static str) -> Result<()> {
+/// Follows with a token that may read nothing, until Nomad has rejected it repeatedly.
+fn follow_without_permissions(program: &'static str) -> Result<Followed> {
     let nomad = start_nomad(program)?;
     nomad.command(&["namespace", "apply", "team"])?;
     nomad.command(&["namespace", "apply", "secret"])?;
-    allow(&nomad, &["nothing"])?;
+    allow(&nomad, &[])?;
     let token = token_setting(&nomad, &["-policy", "follow"])?;
     let settings = format!("{token}topics = [\"Job\", \"Deployment\", \"Node\"]\n");
     let agent = follow(&nomad, &settings)?;
@@ -231,9 +233,14 @@ fn follow_changing_policy(program: &'static str) -> Result<()> {
             status["Problem"].is_string() && status["Address"] == "",
             "{status}"
         );
-        status["StreamsEnded"].as_u64() >= Some(2)
+        status["StreamsEnded"] != 0
     })?;
+    Ok(it)
+}
 
+#[test]
+fn changing_policy_of_newest_nomad_is_followed() -> Result<()> {
+    let mut it = follow_without_permissions("TIDINGS_NOMAD")?;
     allow(&it.nomad, &["default", "team"])?;
     it.until_problem("may not read these events: Node;")?;
     assert_eq!(
@@ -242,7 +249,10 @@ fn follow_changing_policy(program: &'static str) -> Result<()> {
     );
     it.fail_deployment("team", "first")?;
     it.until_failure_is_streamed("first")?;
-    it.gaps_after("before")?;
+    it.agent.stop()?;
+    it.agent.restart()?;
+    it.until_problem("may not read these events: Node;")?;
+    assert_eq!(it.gaps_after("before")?, [Value::Null; 0]);
 
     // Nomad still has the events of the time without the permission.
     allow(&it.nomad, &["default", "node"])?;
@@ -252,6 +262,14 @@ fn follow_changing_policy(program: &'static str) -> Result<()> {
     it.until_failure_is_streamed("buffered")?;
     it.until_status("no problem", |status| status["Problem"].is_null())?;
     assert_eq!(it.gaps_after("recovered")?, [Value::Null; 0]);
+
+    // Nomad 1.11.3 ends the stream of nodes without closing the connection, and no namespace disappears.
+    allow(&it.nomad, &["default", "team"])?;
+    it.until_problem("may not read these events: Node;")?;
+    ensure!(
+        !it.agent.log().contains("sent no data"),
+        "only a missing heartbeat revealed it"
+    );
 
     allow(&it.nomad, &["default", "node"])?;
     it.until_problem("may no longer read these namespaces: team;")?;
@@ -267,12 +285,21 @@ fn follow_changing_policy(program: &'static str) -> Result<()> {
     Ok(())
 }
 
-#[test]
-fn changing_policy_of_newest_nomad_is_followed() -> Result<()> {
-    follow_changing_policy("TIDINGS_NOMAD")
-}
-
+/// This version streams all namespaces to a token that may read any.
 #[test]
 fn changing_policy_of_oldest_nomad_is_followed() -> Result<()> {
-    follow_changing_policy(OLDEST_NOMAD)
+    let it = follow_without_permissions(OLDEST_NOMAD)?;
+    allow(&it.nomad, &["default", "team"])?;
+    it.until_problem("may not read these events: Node;")?;
+    it.fail_deployment("team", "first")?;
+    it.until_failure_is_streamed("first")?;
+
+    allow(&it.nomad, &["node"])?;
+    it.until_problem("may not read these events: Deployment, Job;")?;
+    it.fail_deployment("team", "buffered")?;
+    allow(&it.nomad, &["default", "team", "node"])?;
+    it.until_failure_is_streamed("buffered")?;
+    it.until_status("no problem", |status| status["Problem"].is_null())?;
+    assert_eq!(it.gaps_after("recovered")?, [Value::Null; 0]);
+    Ok(())
 }

@@ -1,5 +1,6 @@
 use std::time::Duration;
 
+use http::header::TRANSFER_ENCODING;
 use hyper::body::Incoming;
 use tokio::time::timeout;
 
@@ -9,6 +10,9 @@ use crate::{Client, Error, Frame, LINE_BYTES_MAX};
 
 /// How long a stream may be idle. Nomad sends a heartbeat every 30 s.
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
+
+/// The same for a stream that is not chunked. Nomad 1.11.3 ends these without closing the connection.
+const UNCHUNKED_IDLE_TIMEOUT: Duration = Duration::from_secs(36);
 
 /// Time limit for the first line, which Nomad sends immediately after the status.
 const FIRST_LINE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -48,6 +52,7 @@ pub struct EventStream {
     lines: Lines,
     address: String,
     has_received: bool,
+    is_chunked: bool,
     /// The first message, if it was read in advance.
     first: Option<Message>,
 }
@@ -73,6 +78,7 @@ impl Client {
             .request("/v1/event/stream", &parameters, IDLE_TIMEOUT)
             .await?;
         Ok(EventStream {
+            is_chunked: response.headers().contains_key(TRANSFER_ENCODING),
             body: response.into_body(),
             lines: Lines::new(LINE_BYTES_MAX),
             address,
@@ -97,6 +103,11 @@ impl EventStream {
     /// The address of the agent that serves the stream.
     pub fn address(&self) -> &str {
         &self.address
+    }
+
+    /// Whether the response is chunked, as up to Nomad 1.11.1. Otherwise, the stream may end without a sign.
+    pub fn is_chunked(&self) -> bool {
+        self.is_chunked
     }
 
     /// The next message, or `None` after the server has ended the stream.
@@ -127,7 +138,11 @@ impl EventStream {
                     )),
                 };
             }
-            match next_chunk(&mut self.body, IDLE_TIMEOUT, &self.address).await? {
+            let time_limit = match self.is_chunked {
+                true => IDLE_TIMEOUT,
+                false => UNCHUNKED_IDLE_TIMEOUT,
+            };
+            match next_chunk(&mut self.body, time_limit, &self.address).await? {
                 Some(chunk) => self.lines.push(&chunk),
                 None => return self.end(),
             }

@@ -71,6 +71,10 @@ pub(crate) struct Gap {
     pub parts: BTreeSet<Part>,
     /// Whether the open streams may still send the events.
     pub is_open: bool,
+    /// Whether no earlier frame is known that could disprove the gap. Then it counts only if an object has existed before
+    /// its end, and was changed after its beginning.
+    #[serde(default)]
+    pub needs_evidence: bool,
 }
 
 impl Gap {
@@ -89,6 +93,7 @@ impl Gap {
             to_index: None,
             parts: BTreeSet::new(),
             is_open: true,
+            needs_evidence: reason == GapReason::StreamExtended,
         }
     }
 
@@ -120,13 +125,17 @@ impl Gap {
         is_unexplained: impl Fn(&str) -> bool,
     ) -> bool {
         let mut lists = lists.iter().filter(|list| list.kind.is_streamed);
-        if self.reason == GapReason::StreamExtended {
-            // The stream has no frame from before a new namespace, but nothing is missing if it has created all objects.
+        if self.needs_evidence {
             let end = self.to_index.unwrap_or(u64::MAX);
             return lists.any(|list| {
                 list.objects.iter().any(|((namespace, _), object)| {
-                    (1..end).contains(&object.create_index)
-                        && self.parts.contains(&Part::new(list.kind.topic, namespace))
+                    let created = match object.create_index {
+                        0 => object.modify_index,
+                        index => index,
+                    };
+                    let part = || Part::new(list.kind.topic, namespace);
+                    (created < end && object.modify_index > self.from_index)
+                        && (self.parts.is_empty() || self.parts.contains(&part()))
                 })
             });
         }
@@ -151,6 +160,7 @@ impl Gap {
             to_index: self.to_index.max(other.to_index),
             parts: self.parts,
             is_open: false,
+            needs_evidence: self.needs_evidence && other.needs_evidence,
         }
     }
 

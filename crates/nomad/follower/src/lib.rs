@@ -26,6 +26,7 @@ mod plan;
 mod scaling;
 mod schedule;
 mod scope;
+mod stall;
 mod status;
 mod stream;
 mod task;

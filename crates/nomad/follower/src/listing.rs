@@ -78,6 +78,8 @@ impl ObjectHead {
 #[derive(Debug, Default)]
 pub(crate) struct Listings {
     pub listings: Vec<Listing>,
+    /// The followed namespaces that the token may read in any way.
+    pub namespaces: Vec<String>,
     /// Topics whose lists the token may not read.
     pub unlisted_topics: Vec<&'static str>,
     /// Namespaces with objects on the timeline that the token may not list.
@@ -88,7 +90,7 @@ pub(crate) struct Listings {
 
 /// What the token may read of Nomad's access control.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum AclAccess {
+pub(crate) enum AclAccess {
     /// Everything: it is a management token.
     Full,
     /// Only its own policies and roles.
@@ -160,6 +162,7 @@ impl Lister {
                 Err(error) => return Err(error),
             }
         }
+        lists.namespaces = visible;
         Ok(lists)
     }
 
@@ -458,7 +461,7 @@ where
     }
 }
 
-async fn acl_access(client: &Client) -> Result<AclAccess, Error> {
+pub(crate) async fn acl_access(client: &Client) -> Result<AclAccess, Error> {
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase", default)]
     #[derive(Default)]

@@ -38,6 +38,8 @@ pub(crate) struct Plan {
     pub coverage: Coverage,
     /// The followed topics and visible namespaces that the token may not read. `None` if one stream has everything.
     rejected: Option<Vec<Subscription>>,
+    /// Whether this is the plan of a previous follower, which a probe must confirm.
+    is_inherited: bool,
 }
 
 impl Plan {
@@ -75,6 +77,23 @@ impl Planner {
             config,
             is_recent: OnceCell::new(),
         }
+    }
+
+    /// The streams of the previous follower, if it needed a probe for them and they fit the configuration. They open at
+    /// once, while a probe takes seconds in which Nomad's buffer may overrun.
+    pub(crate) fn inherit(&self, coverage: Coverage) -> Option<Plan> {
+        let (followed, topics) = (&self.config.scope.namespace, self.config.stream_topics());
+        let is_part = |it: &Subscription| {
+            (self.follows_all() || it.namespace == *followed)
+                && !it.topics.is_empty()
+                && it.topics.iter().all(|topic| self.config.follows(topic))
+                && (it.namespace != *followed || it.topics != topics)
+        };
+        coverage.subscriptions.iter().all(is_part).then_some(Plan {
+            coverage,
+            rejected: Some(Vec::new()),
+            is_inherited: true,
+        })
     }
 
     /// The plan for the next streams: the previous one if the namespaces are unchanged.
@@ -187,6 +206,7 @@ impl Planner {
                 namespaces,
             },
             rejected: None,
+            is_inherited: false,
         })
     }
 
@@ -206,8 +226,11 @@ impl Planner {
         }
     }
 
-    /// Waits until Nomad accepts a stream that it has rejected.
+    /// Waits until Nomad may accept a stream that the plan lacks.
     async fn permission_granted(&self, plan: &Plan) {
+        if plan.is_inherited {
+            return;
+        }
         let Some(rejected) = plan.rejected.as_ref().filter(|it| !it.is_empty()) else {
             return pending().await;
         };

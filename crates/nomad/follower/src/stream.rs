@@ -1,6 +1,7 @@
 //! Reads the event streams of a cluster. They are opened and closed together.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
@@ -9,15 +10,19 @@ use tidings_nomad_client::{Client, Error, EventStream, Frame, Message, RetryDela
 use tidings_rare_warning::warn_rarely;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 use crate::coverage::{ALL, Coverage};
 use crate::plan::{NAMESPACE_STREAMS_MAX, Plan, Planner};
+use crate::stall::StallWatch;
 use crate::{FollowerConfig, SharedStatus};
 
 /// Time limit for the first frame. Nomad sends the requested frame immediately if it has it.
 const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long to watch for a new namespace or permission while the token may read nothing, before the next agent is tried.
+const REFUSED_WAIT: Duration = Duration::from_secs(10);
 
 /// What happened on the event streams.
 #[derive(Debug)]
@@ -42,6 +47,8 @@ pub(crate) enum StreamUpdate {
 enum StreamsEnd {
     /// Nomad ended one.
     ByNomad,
+    /// The token may not read any.
+    Refused,
     /// Other streams are needed.
     Replanned(Plan),
 }
@@ -69,13 +76,23 @@ impl StreamReader {
         }
     }
 
-    /// Returns when the receiver of the updates is dropped.
-    pub(crate) async fn run(self) {
+    /// Returns when the receiver of the updates is dropped. `inherited` are the streams of the previous follower.
+    pub(crate) async fn run(self, inherited: Option<Coverage>) {
         let mut delay = RetryDelay::default();
-        let mut previous = None;
+        let mut previous = inherited.and_then(|it| self.planner.inherit(it));
+        let mut was_refused = false;
         while !self.updates.is_closed() {
             let ended = match self.open_readable(previous.clone()).await {
+                Ok((plan, streams)) if streams.is_empty() => {
+                    // A server that has just started may reject a valid token, so the first retry is early.
+                    let wait = REFUSED_WAIT * u32::from(was_refused);
+                    was_refused = true;
+                    delay.reset();
+                    let changed = timeout(wait, self.planner.changed(&plan)).await;
+                    Ok(changed.map_or(StreamsEnd::Refused, StreamsEnd::Replanned))
+                }
                 Ok((plan, streams)) => {
+                    was_refused = false;
                     delay.reset();
                     let ended = self.read(&plan, streams).await;
                     previous = Some(plan);
@@ -86,9 +103,10 @@ impl StreamReader {
             match ended {
                 Ok(StreamsEnd::Replanned(plan)) => {
                     info!("reopening Nomad's event stream for other namespaces or topics");
-                    previous = Some(plan);
+                    previous = Some(plan).filter(|it| !it.coverage.subscriptions.is_empty());
                     continue;
                 }
+                Ok(StreamsEnd::Refused) => {}
                 Ok(StreamsEnd::ByNomad) => info!("Nomad ended the event stream"),
                 Err(error) => {
                     let error = self.record_problem(&error);
@@ -122,7 +140,7 @@ impl StreamReader {
         let _ = self.updates.send(update).await;
     }
 
-    /// Opens the streams of the previous plan, or else those that the token may read.
+    /// Opens the streams of the previous plan, or else those that the token may read, which may be none.
     async fn open_readable(
         &self,
         previous: Option<Plan>,
@@ -132,11 +150,12 @@ impl StreamReader {
             Err(error) if error.is_refusal() => error,
             opened => return Ok((plan, opened?)),
         };
-        self.record_problem(&refusal);
+        let error = self.record_problem(&refusal);
         let plan = self.planner.probe(plan.coverage.namespaces).await?;
         if plan.coverage.subscriptions.is_empty() {
             self.send(StreamUpdate::Refused).await;
-            return Err(refusal);
+            warn_rarely!(error, error, "cannot read Nomad's event stream; retrying");
+            return Ok((plan, Vec::new()));
         }
         let streams = self.open(&plan).await?;
         Ok((plan, streams))
@@ -195,10 +214,22 @@ impl StreamReader {
     /// Reads the streams until one ends, or until others are needed.
     async fn read(&self, plan: &Plan, streams: Vec<EventStream>) -> Result<StreamsEnd, Error> {
         let is_single = streams.len() == 1;
+        let may_stall = !streams.iter().all(EventStream::is_chunked);
+        let delivered = Arc::new(AtomicU64::new(0));
         let mut readers = JoinSet::new();
         for stream in streams {
-            readers.spawn(read_stream(stream, self.updates.clone(), is_single));
+            let (updates, delivered) = (self.updates.clone(), Arc::clone(&delivered));
+            readers.spawn(read_stream(stream, updates, delivered, is_single));
         }
+        let delivered = || match self.updates.capacity() {
+            0 => u64::MAX,
+            _ => delivered.load(Ordering::Relaxed),
+        };
+        let watch = StallWatch {
+            client: &self.client,
+            coverage: &plan.coverage,
+            delivered: &delivered,
+        };
         let settle = async {
             sleep(FIRST_FRAME_TIMEOUT).await;
             self.send(StreamUpdate::Settled).await;
@@ -210,6 +241,7 @@ impl StreamReader {
                 _ => Ok(StreamsEnd::ByNomad),
             },
             plan = self.planner.changed(plan) => Ok(StreamsEnd::Replanned(plan)),
+            () = watch.stalled(), if may_stall => Ok(StreamsEnd::ByNomad),
             never = settle => never,
         };
         // No frame of these streams may follow the opening of the next.
@@ -222,12 +254,16 @@ impl StreamReader {
 async fn read_stream(
     mut stream: EventStream,
     updates: mpsc::Sender<StreamUpdate>,
+    delivered: Arc<AtomicU64>,
     mut settles: bool,
 ) -> Result<(), Error> {
     while let Some(message) = stream.next().await? {
         let update = match message {
             Message::Heartbeat => continue,
-            Message::Frame(frame) => StreamUpdate::Frame(frame),
+            Message::Frame(frame) => {
+                delivered.fetch_max(frame.index, Ordering::Relaxed);
+                StreamUpdate::Frame(frame)
+            }
             Message::FrameTooLarge { bytes } => {
                 warn!(
                     bytes,

@@ -171,7 +171,7 @@ impl Driver {
         let id = ulid::Ulid::generate().random() as u64;
         let (scope, status) = (self.config.scope.clone(), self.status.clone());
         let mut follower = Follower::new(scope, status, id, &self.replica.state());
-        let (mut reader, mut updates) = self.read_streams();
+        let (mut reader, mut updates) = self.read_streams(&follower);
         let mut check = interval(CHECK_INTERVAL);
         check.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut requests: JoinSet<Response> = JoinSet::new();
@@ -197,7 +197,7 @@ impl Driver {
                     if self.handle_response(&mut follower, response, &mut requests, &mut schedule) {
                         reader.abort_all();
                         schedule.unsettle();
-                        (reader, updates) = self.read_streams();
+                        (reader, updates) = self.read_streams(&follower);
                     }
                 }
                 _ = check.tick() => {
@@ -237,7 +237,7 @@ impl Driver {
     }
 
     /// Starts a reader of the event stream. The reader stops when the returned set is dropped.
-    fn read_streams(&self) -> (JoinSet<()>, mpsc::Receiver<StreamUpdate>) {
+    fn read_streams(&self, follower: &Follower) -> (JoinSet<()>, mpsc::Receiver<StreamUpdate>) {
         let (sender, updates) = mpsc::channel(QUEUED_FRAMES_MAX);
         let mut reader = JoinSet::new();
         let topics = self.config.stream_topics();
@@ -250,7 +250,8 @@ impl Driver {
             return (reader, updates);
         }
         let (client, config) = (self.client.clone(), Arc::clone(&self.config));
-        reader.spawn(StreamReader::new(client, config, sender, self.status.clone()).run());
+        let streams = StreamReader::new(client, config, sender, self.status.clone());
+        reader.spawn(streams.run(follower.coverage()));
         (reader, updates)
     }
 
@@ -298,6 +299,12 @@ impl Driver {
         requests: &mut JoinSet<Response>,
         schedule: &mut Schedule,
     ) -> bool {
+        if let (Response::Lists(Ok(lists)), Some(coverage)) = (&response, follower.coverage())
+            && !(lists.namespaces.iter()).all(|it| coverage.namespaces.contains_key(it))
+        {
+            // The streams are about to be reopened, and to deliver the events of the new namespace.
+            schedule.outdate_lists();
+        }
         match response {
             Response::Lists(Ok(_)) if !schedule.accepts_lists() => follower.request_comparison(),
             Response::Lists(Ok(mut lists)) => {

@@ -496,6 +496,12 @@ async fn objects_that_the_token_may_no_longer_read_are_kept() {
     }
     *fixture.nomad.faults.hidden_namespace.lock() = "team";
     *fixture.nomad.faults.token_type.lock() = "client";
+    // A comparison in progress still assumes the previous permissions.
+    until("the hidden namespace", || {
+        let status = follower.status().read();
+        !status.hidden_namespaces.is_empty() && !status.unlisted_topics.is_empty()
+    })
+    .await;
     fixture.nomad.delete_object_silently("Variable", "a/b");
     fixture.nomad.delete_object_silently("Job", "web");
     fixture
@@ -850,4 +856,23 @@ async fn events_that_arrive_after_a_newer_comparison_are_a_gap() {
     assert_eq!(follower.status().read().problem, "");
     follower.stop().await;
     assert_eq!(fixture.gap_reasons().await, ["stream_late"]);
+}
+
+#[tokio::test]
+async fn stream_that_ends_without_closing_is_reopened_without_a_gap() {
+    let fixture = Fixture::new().await;
+    let nomad = &fixture.nomad;
+    nomad.set_allocation("aa-1", "web", "server", "pending");
+    let follower = fixture.follow_compared().await;
+    fixture.until_stored("aa-1").await;
+    nomad.faults.stall_stream.store(true, Ordering::Relaxed);
+    nomad.set_allocation("aa-1", "web", "server", "running");
+    until("the event", || {
+        let status = follower.status().read();
+        assert_eq!(status.problem, "", "only a missing heartbeat revealed it");
+        status.recorded == 2
+    })
+    .await;
+    follower.stop().await;
+    assert_eq!(fixture.gap_reasons().await, [Value::Null; 0]);
 }

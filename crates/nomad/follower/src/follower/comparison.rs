@@ -245,7 +245,7 @@ impl Follower {
         let is_first = self.cursor.reported_index == 0;
         let is_idle = self.complete_index() == 0
             || (gaps.iter()).any(|gap| gap.parts.is_empty() && gap.to_index.is_none());
-        self.is_cursor_unsaved |= is_first || !gaps.is_empty();
+        self.is_cursor_unsaved |= (is_first && self.interruption.is_some()) || !gaps.is_empty();
         let gaps = gaps.into_iter();
         let possible = gaps.filter(|gap| gap.is_possible(lists, is_unexplained));
         let gap = possible.reduce(Gap::merge);

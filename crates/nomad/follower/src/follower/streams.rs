@@ -48,6 +48,11 @@ impl Follower {
         })
     }
 
+    /// The latest streams, also those of the previous follower.
+    pub(crate) fn coverage(&self) -> Option<Coverage> {
+        self.coverage.as_ref().map(|it| it.coverage.clone())
+    }
+
     /// Raft index up to which all events were received, or reported as missed. 0 at the very beginning.
     pub(super) fn complete_index(&self) -> u64 {
         self.received.last.index.max(self.cursor.checked_index)
@@ -73,7 +78,10 @@ impl Follower {
             self.complete_index(),
         );
         if from_index > 0 {
-            self.suspect(Gap::new(reason, from_index, self.cursor.time, now));
+            self.suspect(Gap {
+                needs_evidence: self.received.last.index == 0,
+                ..Gap::new(reason, from_index, self.cursor.time, now)
+            });
         }
         self.change_coverage(coverage, now);
         self.awaits_comparison = from_index == 0 || !self.cursor.gaps.is_empty();
@@ -190,7 +198,9 @@ impl Follower {
             self.rewind(gained.collect(), &mut before, &record);
             record.lost = self.add_lost_parts(before.lost, &streamed_before);
             for progress in [&mut self.received, &mut self.cursor.stored] {
-                (progress.parts).retain(|part, _| self.streamed.contains(part));
+                let is_lost =
+                    |part: &Part| streamed_before.contains(part) && !self.streamed.contains(part);
+                progress.parts.retain(|part, _| !is_lost(part));
             }
             // Events of the previous streams imply nothing about the gained parts.
             let proposed = self.proposal.iter_mut().flat_map(|it| &mut it.changes);
@@ -213,6 +223,10 @@ impl Follower {
             let created = created.copied().unwrap_or_default();
             let is_new = !before.coverage.namespaces.contains_key(part.namespace());
             let lost = before.lost.remove(&part);
+            if self.received.parts.get(&part).copied() > lost.map(|it| it.position) {
+                // Before 1.9.6, a stream for `*` has all namespaces, whether the token may list them or not.
+                continue;
+            }
             let start = match lost {
                 Some(lost) if lost.index >= created => {
                     (GapReason::PermissionDenied, lost.index, lost.time)

@@ -58,6 +58,8 @@ pub struct Faults {
     pub failing_list: Mutex<&'static str>,
     /// Responds like Nomad 1.1.0, which lacks several lists.
     pub is_old: std::sync::atomic::AtomicBool,
+    /// The next stream that has frames to send ends without closing its connection, as in Nomad 1.11.3.
+    pub stall_stream: std::sync::atomic::AtomicBool,
     list_count: AtomicU64,
 }
 
@@ -587,6 +589,9 @@ async fn stream(
             Some(namespace) => Some(std::slice::from_ref(namespace)),
             None => (state.lock().namespaces() != existing).then_some(&existing[..]),
         };
+        if !frames.is_empty() && faults.stall_stream.swap(false, Ordering::Relaxed) {
+            return std::future::pending().await;
+        }
         for (index, frame) in frames {
             // All frames of this index are in `frames`, since they are added together.
             next = index + 1;
