@@ -225,8 +225,7 @@ impl Change {
             serde_json::Value::Number(nanos) => nanos.as_i64()? / 1_000,
             // A job has no time for a change of its status.
             _ if version.job_modify_index > previous_index => version.submit_time / 1_000,
-            _ if self.position.is_none() => version.status_updated_at.saturating_mul(1_000_000),
-            _ => return None,
+            _ => version.status_updated_at.saturating_mul(1_000_000),
         };
         (micros > 0).then(|| Timestamp::from_unix_micros(micros))
     }

@@ -76,6 +76,8 @@ pub struct Follower {
     unread_index: Option<u64>,
     /// Whether the last comparison found older objects than the timeline has.
     suspects_restore: bool,
+    /// Whether any streamed object had a time of its own.
+    has_object_times: bool,
     queue: ChangeQueue,
     proposal: Option<Proposal>,
     /// Objects that were missing in a list, with the list's index.
@@ -247,7 +249,7 @@ impl Follower {
     }
 
     /// Adds the commands that store the position after the proposal's changes.
-    fn push_records(&self, proposal: &mut Proposal, now: Timestamp, group: &mut CommandGroup) {
+    fn push_records(&mut self, proposal: &mut Proposal, now: Timestamp, group: &mut CommandGroup) {
         let mut put = |name: String, value: Option<Vec<u8>>| {
             let change = RecordChange {
                 name: &name,
@@ -264,18 +266,22 @@ impl Follower {
         }
         let mut cursor = self.cursor.clone();
         cursor.stored.shared = Some(cursor.stored.shared());
-        let mut latest = None;
+        let mut newest = Vec::new();
         for (change, _) in &proposal.changes {
             if let Some(position) = &change.position {
                 cursor.stored.advance(position, &self.streamed);
                 if position.overall == cursor.stored.last {
-                    latest = Some(change);
+                    newest.push(change);
                 }
             }
         }
-        // The stream may lag, so the object's own time is better than the current one.
-        let time = |change: &Change| change.time(change.index.saturating_sub(1));
-        proposal.time = latest.map(|change| time(change).map_or(now, |time| time.min(now)));
+        // A gap begins at this time, so it must not be too late. The current time is, if the stream lags.
+        let own_time = newest.iter().rev().find_map(|change| change.time(0));
+        self.has_object_times |= own_time.is_some();
+        proposal.time = match self.has_object_times {
+            true => own_time.map(|time| time.min(now)),
+            false => newest.last().map(|_| now),
+        };
         cursor.time = cursor.time.max(proposal.time);
         put(self.scope.cursor_record(), Some(cursor.into_json()));
     }

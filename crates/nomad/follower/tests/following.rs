@@ -876,3 +876,26 @@ async fn stream_that_ends_without_closing_is_reopened_without_a_gap() {
     follower.stop().await;
     assert_eq!(fixture.gap_reasons().await, [Value::Null; 0]);
 }
+
+#[tokio::test]
+async fn gap_begins_at_the_time_of_the_last_object_although_it_arrived_later() {
+    let fixture = Fixture::new().await;
+    let nomad = &fixture.nomad;
+    let follower = fixture.follow_compared().await;
+    let now = Timestamp::from(SystemTime::now());
+    let fields = json!({ "ModifyTime": now.as_unix_micros() * 1_000 });
+    let updated = Some("EvaluationUpdated");
+    nomad.put_object("Evaluation", updated, "default", "with-time", fields);
+    (fixture.until_exists("Evaluation", "default", "with-time", true)).await;
+    nomad.put_object("Job", updated, "default", "without", json!({}));
+    fixture
+        .until_exists("Job", "default", "without", true)
+        .await;
+    nomad.put_object("Job", None, "default", "missed", json!({}));
+    nomad.restart_server();
+    fixture.until_exists("Job", "default", "missed", true).await;
+    follower.stop().await;
+    let events = fixture.events().await;
+    let gap = events.iter().find(|it| it["Type"] == "GapDetected");
+    assert_eq!(gap.unwrap()["Payload"]["Gap"]["From"], json!(now));
+}
