@@ -40,6 +40,9 @@ const CHDB: &str = "chdb-core==26.9.0";
 const NOMAD: &str = "nomad=1.11.3";
 const OLDEST_NOMAD: &str = "nomad=1.3.14";
 
+/// The conda-forge package of Traefik, which reads Nomad's event stream.
+const TRAEFIK: &str = "traefik=3.7.1";
+
 /// Programs that check the files in `deploy/`, and their conda-forge packages.
 const DEPLOYMENT_TOOLS: [(&str, &str); 2] = [
     ("helm", "kubernetes-helm=4.2.0"),
@@ -111,6 +114,21 @@ impl Tools {
                 "micromamba create --prefix target/interop/oldest-nomad --channel conda-forge {OLDEST_NOMAD}"
             ),
             install_nomad(workspace, "interop/oldest-nomad", OLDEST_NOMAD),
+        );
+        tools.add(
+            "traefik",
+            &format!(
+                "micromamba create --prefix target/interop/traefik --channel conda-forge {TRAEFIK}"
+            ),
+            install_traefik(workspace),
+        );
+        // Its own environment, because it needs an older pydantic than the other clients.
+        let requirements = "interop/nomad-tools/requirements.txt";
+        let nomad_tools = python_environment(workspace, "interop/nomad-tools", requirements);
+        tools.add(
+            "nomad-tools",
+            "sudo apt-get install python3 python3-venv",
+            nomad_tools.map(|environment| environment.join("bin/nomadtools")),
         );
         for (program, package) in DEPLOYMENT_TOOLS {
             tools.add(
@@ -350,6 +368,16 @@ fn install_nomad(workspace: &Workspace, folder: &str, package: &str) -> Result<P
         return Ok(program);
     }
     install_from_conda(&folder, package)?;
+    Ok(program)
+}
+
+/// Traefik from conda-forge. One on the `PATH` may be too old to watch Nomad.
+fn install_traefik(workspace: &Workspace) -> Result<PathBuf> {
+    let folder = workspace.target("interop/traefik");
+    let program = folder.join("bin/traefik");
+    if !succeeds(Command::new(&program).arg("version")) {
+        install_from_conda(&folder, TRAEFIK)?;
+    }
     Ok(program)
 }
 

@@ -2,6 +2,7 @@
 
 mod audit;
 mod ids;
+mod nomad_programs;
 mod publishers;
 mod relay_answers;
 mod replaced_server;

@@ -8,6 +8,7 @@
 //! POST /v1/events                   publish            Timeline, or Upstream on a relay
 //! /v1/events/{index}/reporters      reporters          Timeline
 //! /v1/state                         state              Timeline
+//! /v1/agent/self, /v1/jobs, …       nomad_api          Timeline
 //! /v1/history                       history, digests,  Timeline
 //!                                   history_chain
 //! /v1/snapshot                      snapshot           Timeline
@@ -67,6 +68,7 @@ mod limits_by_address;
 mod memory_timeline;
 mod metrics;
 mod metrics_route;
+mod nomad_api;
 mod openapi;
 mod payload_validation;
 mod peer_address;

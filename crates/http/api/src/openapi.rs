@@ -10,6 +10,7 @@ mod common;
 mod events;
 mod gluster;
 mod history;
+mod nomad;
 mod operation;
 mod pool;
 mod servers;
@@ -46,6 +47,7 @@ fn describe() -> Value {
             events::paths(),
             history::paths(),
             state::paths(),
+            nomad::paths(),
             pool::paths(),
             gluster::paths(),
             catalog::paths(),

@@ -10,8 +10,8 @@ use crate::audit_log::{self, DENIED_PATH};
 use crate::auth::Action;
 use crate::{
     applications, catalog, digests, gluster_rest, gluster_settings, history, history_chain,
-    issuers, metrics_route, policies, publish, reporters, servers, snapshot, state, state_topics,
-    status, stream, tokens, user_events, webhooks,
+    issuers, metrics_route, nomad_api, policies, publish, reporters, servers, snapshot, state,
+    state_topics, status, stream, tokens, user_events, webhooks,
 };
 
 /// The only path whose errors have Nomad's format.
@@ -50,7 +50,7 @@ pub(crate) fn table() -> Vec<Route> {
         needs_server: false,
         ..route(method, path, action, handler)
     };
-    vec![
+    let mut routes = vec![
         local(Method::GET, "/", Action::ReadPage, || get(page)),
         local(Method::GET, "/page.js", Action::ReadPage, || get(page)),
         local(Method::GET, "/page.css", Action::ReadPage, || get(page)),
@@ -383,7 +383,16 @@ pub(crate) fn table() -> Vec<Route> {
             Action::ReadDescription,
             || get(status::description),
         ),
-    ]
+        route(Method::GET, "/v1/agent/self", Action::ReadOwn, || {
+            get(nomad_api::agent)
+        }),
+    ];
+    routes.extend(nomad_api::ENDPOINTS.iter().map(|endpoint| {
+        route(Method::GET, endpoint.path, Action::ReadState, || {
+            get(nomad_api::read)
+        })
+    }));
+    routes
 }
 
 /// `GET /` and the files of the web page.

@@ -302,7 +302,7 @@ fn topic_index(view: &StateView, topic: &str, grants: &Grants) -> Index {
 }
 
 /// The events of a topic and namespace that the caller may see.
-fn visible_events(caller: &Caller, topic: &str, namespace: &str) -> Filter {
+pub(crate) fn visible_events(caller: &Caller, topic: &str, namespace: &str) -> Filter {
     let namespaces = NamespaceSet::parse(Some(namespace));
     caller.limit(Filter::new(TopicSet::parse([topic]), namespaces, None))
 }

@@ -40,7 +40,7 @@ pub async fn send(server: &Server, token: &str, method: &str, target: &str, body
 }
 
 /// Creates a policy, and a token for it. Returns the accessor ID and the secret.
-async fn create_token(server: &Server, policy: &Value) -> (String, String) {
+pub async fn create_token(server: &Server, policy: &Value) -> (String, String) {
     static NUMBER: AtomicUsize = AtomicUsize::new(0);
     let name = format!("p{}", NUMBER.fetch_add(1, Ordering::Relaxed));
     let target = format!("/v1/policies/{name}");
@@ -53,7 +53,7 @@ async fn create_token(server: &Server, policy: &Value) -> (String, String) {
     (text("Accessor"), text("Secret"))
 }
 
-fn rule(namespace: &str, permissions: &[&str]) -> Value {
+pub fn rule(namespace: &str, permissions: &[&str]) -> Value {
     json!({ "Namespace": namespace, "Permissions": permissions })
 }
 
@@ -188,6 +188,21 @@ const ROUTES: &[(&str, &str, Needs)] = &[
     ("get", "/v1/history/chain", Right("Servers", "read")),
     ("get", "/v1/snapshot", Right("Access", "write")),
     ("post", "/v1/snapshot", Right("Access", "write")),
+    ("get", "/v1/agent/self", AnyToken),
+    ("get", "/v1/jobs", Events("read")),
+    ("get", "/v1/job/{id}", Events("read")),
+    ("get", "/v1/job/{id}/versions", Events("read")),
+    ("get", "/v1/job/{id}/allocations", Events("read")),
+    ("get", "/v1/job/{id}/deployments", Events("read")),
+    ("get", "/v1/job/{id}/evaluations", Events("read")),
+    ("get", "/v1/allocations", Events("read")),
+    ("get", "/v1/allocation/{id}", Events("read")),
+    ("get", "/v1/evaluations", Events("read")),
+    ("get", "/v1/evaluation/{id}", Events("read")),
+    ("get", "/v1/evaluation/{id}/allocations", Events("read")),
+    ("get", "/v1/deployment/allocations/{id}", Events("read")),
+    ("get", "/v1/services", Events("read")),
+    ("get", "/v1/service/{id}", Events("read")),
     ("get", "/v1/status", AnyToken),
     ("get", "/v1/metrics", Right("Agents", "read")),
     ("get", "/v1/health/gluster", Nothing),
