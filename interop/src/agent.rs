@@ -29,6 +29,8 @@ pub struct AgentOptions {
     pub config: String,
     /// The data directory. By default a new temporary one.
     pub data_dir: Option<PathBuf>,
+    /// Its HTTP address. By default a free one.
+    pub http: Option<SocketAddr>,
     /// The token that clients must send.
     pub token: Option<String>,
     /// Further command-line arguments.
@@ -125,7 +127,7 @@ impl Agent {
             host: options.host.as_ref(),
         };
         let mut agent = Self {
-            child: process.spawn(None, None)?,
+            child: process.spawn(options.http, None)?,
             address: SocketAddr::from(([127, 0, 0, 1], 0)),
             peer: None,
             data_dir,

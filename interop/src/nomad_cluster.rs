@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::Write as _;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
@@ -13,7 +13,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::{path_from_env, process, request, require_root, unused_address, unused_ip};
+use crate::{Response, path_from_env, process, request, require_root, unused_address, unused_ip};
 
 /// How long to wait for Nomad, far longer than it needs.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -165,6 +165,8 @@ impl NomadCluster {
         let others: Vec<_> = nomad.servers.iter().map(|it| it.serf.to_string()).collect();
         let settings = format!(
             "server {{\n enabled = true\n bootstrap_expect = {}\n event_buffer_size = {}\n\
+             # Otherwise a node that is slow on a busy machine loses its allocations.\n\
+             heartbeat_grace = \"10m\"\n\
              server_join {{\n retry_join = {others:?}\n}}\n}}\n\
              acl {{\n enabled = {}\n}}\n",
             options.servers, options.event_buffer_size, options.acl_enabled
@@ -256,6 +258,41 @@ impl NomadCluster {
     /// Kills a server.
     pub fn kill_server(&mut self, number: usize) {
         self.servers[number].kill();
+    }
+
+    /// Starts a killed server again with its data, and waits until the cluster has a leader.
+    pub fn restart_server(&mut self, number: usize) -> Result<()> {
+        // The killed process may still be exiting.
+        self.wait_until("the server's ports", |nomad| {
+            let server = &nomad.servers[number];
+            let addresses = [server.http, server.rpc, server.serf];
+            addresses.iter().all(|it| TcpListener::bind(it).is_ok())
+        })?;
+        self.servers[number].launch(&self.program, self.folder.path(), &[])?;
+        self.await_leader()
+    }
+
+    /// Waits until the cluster has a leader, which the client node reaches.
+    pub fn await_leader(&self) -> Result<()> {
+        // The first request of a client node that succeeds also ends its backoff of up to a minute.
+        let agent = self.node.as_ref().map_or(self.running_server(), Ok)?;
+        self.wait_until("a leader", |nomad| {
+            agent.get("/v1/nodes", nomad.token.as_deref()).is_ok()
+        })
+    }
+
+    /// Sends a request to a server. Any status except 200 is an error.
+    pub fn request(&self, method: &str, target: &str, body: &[u8]) -> Result<Response> {
+        let token = self.token.as_deref().map(|token| ("X-Nomad-Token", token));
+        let address = self.running_server()?.http;
+        let response = request(address, method, target, token.as_slice(), body)?;
+        ensure!(
+            response.status == 200,
+            "{method} {target}: status {}: {}",
+            response.status,
+            response.text()
+        );
+        Ok(response)
     }
 
     /// Sends a `GET` request to a server.

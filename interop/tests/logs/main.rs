@@ -11,6 +11,7 @@ mod clickhouse;
 mod deployment;
 mod interruptions;
 mod loki;
+mod long_run;
 mod node;
 mod otlp;
 mod receiver;
