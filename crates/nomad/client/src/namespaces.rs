@@ -29,6 +29,16 @@ impl Client {
         Ok(self.list_namespaces(&Query::default()).await?.0)
     }
 
+    /// The namespaces that the server itself has, even without a leader. Its event streams have only these. They are fewer
+    /// than those of the cluster while it replays its log after a start.
+    ///
+    /// # Errors
+    /// Like [`Client::list`].
+    pub async fn local_namespaces(&self) -> Result<Namespaces, Error> {
+        let query = Query::default().with("stale", "true");
+        Ok(self.list_namespaces(&query).await?.0)
+    }
+
     /// Waits until the namespaces differ from `known`, and returns them. Retries failed requests.
     ///
     /// Since 1.9.6, an event stream for `*` has only the namespaces that existed when it was opened, so its reader must

@@ -12,7 +12,7 @@ use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use serde::de::IgnoredAny;
 use tidings_nomad_client::{Client, Error, EventQuery, Namespaces, Query};
 use tokio::sync::OnceCell;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use crate::coverage::{ALL, Coverage, Subscription, streamed_topics};
 use crate::object_kind::SERVICES;
@@ -26,8 +26,8 @@ const CONCURRENT_PROBES_MAX: usize = 32;
 const PROBE_INTERVAL: Duration = Duration::from_secs(3);
 /// Longest delay until a namespace is noticed that a changed policy makes visible.
 const NAMESPACES_WAIT: Duration = Duration::from_secs(3);
-/// Time limit for the namespaces before a stream is reopened. Without a leader, Nomad serves streams but no lists.
-const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
+/// Time for a server that lacks a namespace to catch up. It also limits how often streams are reopened while it lags.
+const CATCH_UP_DELAY: Duration = Duration::from_millis(500);
 
 /// The topic whose events have no namespace, but need `read-job` in the requested one.
 const CSI_PLUGIN: &str = "CSIPlugin";
@@ -101,9 +101,15 @@ impl Planner {
         let Some(previous) = previous else {
             return self.single_stream(self.namespaces().await?).await;
         };
-        match timeout(REFRESH_TIMEOUT, self.namespaces()).await {
-            Ok(Ok(now)) if now != previous.coverage.namespaces => self.adapt(&previous, now).await,
-            _ => Ok(previous),
+        let known = &previous.coverage.namespaces;
+        let mut now = self.namespaces().await?;
+        if known.keys().any(|name| !now.contains_key(name)) {
+            sleep(CATCH_UP_DELAY).await;
+            now = self.namespaces().await?;
+        }
+        match now == *known {
+            true => Ok(previous),
+            false => self.adapt(&previous, now).await,
         }
     }
 
@@ -179,7 +185,7 @@ impl Planner {
 
     async fn namespaces(&self) -> Result<Namespaces, Error> {
         match self.follows_all() {
-            true => self.client.namespaces().await,
+            true => self.client.local_namespaces().await,
             false => Ok([(self.config.scope.namespace.clone(), 0)].into()),
         }
     }

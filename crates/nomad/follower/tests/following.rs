@@ -899,3 +899,25 @@ async fn gap_begins_at_the_time_of_the_last_object_although_it_arrived_later() {
     let gap = events.iter().find(|it| it["Type"] == "GapDetected");
     assert_eq!(gap.unwrap()["Payload"]["Gap"]["From"], json!(now));
 }
+
+#[tokio::test]
+async fn namespace_that_a_restarted_server_lacks_at_first_is_streamed_later() {
+    let fixture = Fixture::new().await;
+    let nomad = &fixture.nomad;
+    nomad.put_object("Namespace", None, "", "team", json!({}));
+    nomad.set_allocation("a1", "web", "server", "running");
+    let follower = fixture.follow_compared().await;
+    *nomad.faults.unreplayed_namespace.lock() = "team";
+    nomad.close_streams();
+    until("another stream", || {
+        let status = follower.status().read();
+        status.streams_ended > 0 && status.streams > 0
+    })
+    .await;
+    nomad.set_allocation_in("team", "a2", "web", "server", "running");
+    *nomad.faults.unreplayed_namespace.lock() = "";
+    fixture.until_exists("Allocation", "team", "a2", true).await;
+    // A comparison may have found that change, but there is none after it.
+    nomad.set_allocation_in("team", "a3", "web", "server", "running");
+    fixture.until_exists("Allocation", "team", "a3", true).await;
+}

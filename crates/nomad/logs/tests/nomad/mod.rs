@@ -60,6 +60,8 @@ pub struct Faults {
     pub is_old: std::sync::atomic::AtomicBool,
     /// The next stream that has frames to send ends without closing its connection, as in Nomad 1.11.3.
     pub stall_stream: std::sync::atomic::AtomicBool,
+    /// A namespace that the server lacks, because it has not replayed its log yet. Empty: none.
+    pub unreplayed_namespace: Mutex<&'static str>,
     list_count: AtomicU64,
 }
 
@@ -482,6 +484,11 @@ async fn respond(
         let response = format!("HTTP/1.1 {status} X\r\nContent-Length: {length}\r\n\r\n{text}");
         return socket.write_all(response.as_bytes()).await;
     }
+    // The leader answers unless the request allows a stale response.
+    let hidden = match (*faults.unreplayed_namespace.lock(), parameter("stale")) {
+        ("", _) | (_, None) => *faults.hidden_namespace.lock(),
+        (unreplayed, Some(_)) => unreplayed,
+    };
     let (body, index) = {
         let state = state.lock();
         let body = match path.strip_prefix("/v1/") {
@@ -499,7 +506,7 @@ async fn respond(
             }
             Some(path) => state
                 .read(path, list_type.as_deref(), *faults.token_type.lock())
-                .map(|answer| in_namespace(answer, &namespace, *faults.hidden_namespace.lock()))
+                .map(|answer| in_namespace(answer, &namespace, hidden))
                 .map_or(String::new(), |value| value.to_string()),
             None => String::new(),
         };
@@ -570,7 +577,8 @@ async fn stream(
         return socket.shutdown().await;
     }
     // A stream for all namespaces has those that exist now.
-    let existing = state.lock().namespaces();
+    let mut existing = state.lock().namespaces();
+    existing.retain(|name| name != *faults.unreplayed_namespace.lock());
     socket.write_all(b"{}\n").await?;
     // If the requested index is after the newest frame, the stream starts with the newest frame.
     let newest = state.lock().frames.back().map(|(index, _)| *index);
