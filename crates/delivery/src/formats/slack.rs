@@ -49,7 +49,7 @@ impl ChatEncoder {
 
 impl Encoder for ChatEncoder {
     fn event(&self, event: &EventView<'_>, _line: &Bytes) -> EncodeOutcome {
-        if !self.selects_deletions && is_garbage_collection(event) {
+        if (!self.selects_deletions && is_garbage_collection(event)) || repeats_failure(event) {
             return EncodeOutcome::Skipped;
         }
         // Without previews: the chat service must not fetch URLs from events.
@@ -73,6 +73,16 @@ fn is_garbage_collection(event: &EventView<'_>) -> bool {
         "AllocationDeleted",
     ];
     event.source() == "nomad" && types.contains(&&*event.type_())
+}
+
+/// Whether Nomad has only updated the counts of a deployment that failed earlier. It does so for each allocation whose
+/// placement or health it learns later.
+fn repeats_failure(event: &EventView<'_>) -> bool {
+    let has_failed = |payload: Value| payload["Deployment"]["Status"] == "failed";
+    event.source() == "nomad"
+        && event.topic() == "Deployment"
+        && ["AllocationUpdated", "PlanResult"].contains(&&*event.type_())
+        && serde_json::from_str(event.payload()).is_ok_and(has_failed)
 }
 
 fn text(event: &EventView<'_>, markup: Markup) -> String {

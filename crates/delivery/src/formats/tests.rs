@@ -121,3 +121,18 @@ fn chat_omits_nomad_garbage_collection_unless_the_filter_selects_it() {
     assert!(is_posted(selecting, "DeploymentDeleted", "nomad"));
     assert!(is_posted(json!({}), "DeploymentDeleted", "nomad"));
 }
+
+#[test]
+fn chat_omits_later_counts_of_a_failed_deployment() {
+    let is_posted = |event_type: &str, status: &str| {
+        let event = json!({ "Topic": "Deployment", "Type": event_type, "Source": "nomad",
+            "Payload": { "Deployment": { "JobID": "web", "Status": status } } });
+        let outcome = encode(json!({ "Format": "slack" }), event);
+        matches!(outcome, EncodeOutcome::Encoded(_))
+    };
+    assert!(is_posted("DeploymentStatusUpdate", "failed"));
+    assert!(!is_posted("AllocationUpdated", "failed"));
+    assert!(!is_posted("PlanResult", "failed"));
+    assert!(is_posted("AllocationUpdated", "running"));
+    assert!(is_posted("PlanResult", "successful"));
+}
