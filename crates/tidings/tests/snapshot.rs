@@ -54,6 +54,20 @@ fn put(agent: &Agent, key: &str, payload: &str) {
     agent.ok(&["state", "put", "Config", key, payload]);
 }
 
+#[test]
+fn restore_can_be_repeated_right_after_a_broken_upload() {
+    let dir = tempfile::tempdir().unwrap();
+    let agent = Agent::start(dir.path());
+    let mut sockets = [(); 40].map(|()| TcpStream::connect(&agent.address).unwrap());
+    for socket in &mut sockets {
+        let broken = "POST /v1/snapshot HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\nno chunk\r\n";
+        socket.write_all(broken.as_bytes()).unwrap();
+        let mut status = [0; 12];
+        socket.read_exact(&mut status).unwrap();
+        assert_eq!(String::from_utf8_lossy(&status), "HTTP/1.1 400");
+    }
+}
+
 /// G1, G3: a restore has the same result on all servers, continues the indexes and notifies subscribers. A damaged file
 /// changes nothing.
 #[test]

@@ -160,7 +160,12 @@ pub(crate) async fn restore(
         drop(permit);
         restored
     }));
-    receive(&app, body, &mut writer).await?;
+    if let Err(error) = receive(&app, body, &mut writer).await {
+        // The task holds the permit, which the client needs as soon as it has read the error.
+        task.abort();
+        let _ = task.await;
+        return Err(error);
+    }
     // From here on, the restore continues even if the client disconnects, because half a restore is useless.
     let task = task.detach();
     drop(writer);
