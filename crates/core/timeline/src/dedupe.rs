@@ -1,8 +1,8 @@
 use std::collections::VecDeque;
-use std::hash::{BuildHasherDefault, Hasher};
 use std::io;
 use std::sync::Arc;
 
+use hashbrown::HashTable;
 use serde::{Deserialize, Serialize};
 use tidings_event::{Index, RouteHash, Timestamp};
 
@@ -19,9 +19,8 @@ const CHUNK_IDS: usize = 4_096;
 #[derive(Debug, Default)]
 pub(crate) struct DedupeWindow {
     order: SeenIds,
-    /// Only looked up, never iterated: its order does not matter.
-    #[allow(clippy::disallowed_types)]
-    indexes: std::collections::HashMap<u128, Index, BuildHasherDefault<PrehashedHasher>>,
+    /// The position of each Id in `order`. Only looked up, never iterated: its order does not matter.
+    positions: HashTable<u64>,
 }
 
 /// Ids, oldest first. Clones share all full chunks.
@@ -32,6 +31,8 @@ pub(crate) struct SeenIds {
     newest: Vec<SeenId>,
     /// Number of Ids at the start of the oldest chunk that are already removed.
     removed: usize,
+    /// The position of the first Id of the oldest chunk. An Id keeps its position until it is removed.
+    chunks_start: u64,
     /// Number of the oldest Ids that were remembered without their namespace. `None` while new Ids are, too.
     without_namespace: Option<usize>,
 }
@@ -43,32 +44,25 @@ pub(crate) struct SeenId {
     micros: i64,
 }
 
-/// A hasher for keys that are already hashes.
-#[derive(Default)]
-pub(crate) struct PrehashedHasher(u64);
-
-impl Hasher for PrehashedHasher {
-    fn finish(&self) -> u64 {
-        self.0
-    }
-    fn write(&mut self, bytes: &[u8]) {
-        for byte in bytes {
-            self.0 = self.0.rotate_left(8) ^ u64::from(*byte);
-        }
-    }
-    fn write_u128(&mut self, number: u128) {
-        self.0 = number as u64 ^ (number >> 64) as u64;
-    }
+/// Ids are hashes already.
+fn table_hash(id: u128) -> u64 {
+    id as u64 ^ (id >> 64) as u64
 }
 
 impl DedupeWindow {
     /// Finds the event with this Id in this namespace. An Id that was remembered without its namespace counts in all.
     pub(crate) fn find(&self, id: u128, namespace: RouteHash) -> Option<Index> {
-        let found = self.indexes.get(&self.key(id, namespace));
+        let found = self.index_of(self.key(id, namespace));
         match self.order.without_namespace {
-            Some(1..) => found.or_else(|| self.indexes.get(&id)).copied(),
-            _ => found.copied(),
+            Some(1..) => found.or_else(|| self.index_of(id)),
+            _ => found,
         }
+    }
+
+    fn index_of(&self, key: u128) -> Option<Index> {
+        let has_key = |position: &u64| self.order.get(*position).id == key;
+        let position = self.positions.find(table_hash(key), has_key)?;
+        Some(self.order.get(*position).index)
     }
 
     /// The hash by which a new Id or report key is remembered.
@@ -96,12 +90,17 @@ impl DedupeWindow {
 
     /// Remembers a [key](DedupeWindow::key).
     pub(crate) fn remember(&mut self, id: u128, index: Index, time: Timestamp) {
-        self.order.push_back(SeenId {
+        let position = self.order.push_back(SeenId {
             id,
             index,
             micros: time.as_unix_micros(),
         });
-        self.indexes.insert(id, index);
+        let id_at = |position: &u64| self.order.get(*position).id;
+        let hash_at = |position: &u64| table_hash(id_at(position));
+        let entry = self
+            .positions
+            .entry(table_hash(id), |at| id_at(at) == id, hash_at);
+        entry.insert(position);
     }
 
     /// Forgets Ids beyond the limits of number and age, oldest first.
@@ -114,7 +113,10 @@ impl DedupeWindow {
             if self.order.len() as u64 <= ids_max && oldest.micros >= horizon {
                 return;
             }
-            self.indexes.remove(&oldest.id);
+            let has_id = |position: &u64| self.order.get(*position).id == oldest.id;
+            if let Ok(entry) = self.positions.find_entry(table_hash(oldest.id), has_id) {
+                entry.remove();
+            }
             self.order.pop_front();
         }
     }
@@ -137,12 +139,22 @@ impl DedupeWindow {
 }
 
 impl SeenIds {
-    fn push_back(&mut self, id: SeenId) {
+    /// Returns the Id's position.
+    fn push_back(&mut self, id: SeenId) -> u64 {
+        let position = self.chunks_start + (self.removed + self.len()) as u64;
         self.newest.push(id);
         if self.newest.len() == CHUNK_IDS {
             self.full
                 .push_back(Arc::new(std::mem::take(&mut self.newest)));
         }
+        position
+    }
+
+    /// The Id at a position, which must not have been removed.
+    fn get(&self, position: u64) -> &SeenId {
+        let offset = (position - self.chunks_start) as usize;
+        let chunk = self.full.get(offset / CHUNK_IDS);
+        &chunk.map_or(&self.newest, |chunk| &**chunk)[offset % CHUNK_IDS]
     }
 
     fn front(&self) -> Option<&SeenId> {
@@ -156,7 +168,7 @@ impl SeenIds {
         }
         self.removed += 1;
         if self.front().is_none() {
-            self.removed = 0;
+            self.chunks_start += std::mem::take(&mut self.removed) as u64;
             if self.full.pop_front().is_none() {
                 self.newest.clear();
             }
@@ -182,6 +194,12 @@ impl SeenIds {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+    use xxhash_rust::xxh3::xxh3_128;
+
     use super::*;
 
     #[test]
@@ -214,6 +232,37 @@ mod tests {
             (5_000, Index(501))
         );
         window.forget(0, 1, Timestamp::from_unix_micros(0));
-        assert!(window.len() == 0 && window.indexes.is_empty());
+        assert!(window.len() == 0 && window.positions.is_empty());
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(16))]
+
+        /// Each step remembers a run of Ids, some of them again, and then forgets all but a number of them.
+        #[test]
+        fn window_finds_what_a_map_and_a_queue_find(
+            steps in vec((0..6_000u64, 0..3_000u64, prop_oneof![0..3u64, 0..9_000u64]), 1..8),
+        ) {
+            let id_of = |number: u64| xxh3_128(&number.to_le_bytes());
+            let time = Timestamp::from_unix_micros(0);
+            let mut window = DedupeWindow::default();
+            let (mut map, mut queue, mut index) = (BTreeMap::new(), VecDeque::new(), Index::ZERO);
+            for (first, count, ids_max) in steps {
+                for number in first..first + count {
+                    index = index.next();
+                    window.remember(id_of(number), index, time);
+                    map.insert(number, index);
+                    queue.push_back(number);
+                }
+                window.forget(ids_max, 1, time);
+                for number in queue.drain(..queue.len().saturating_sub(ids_max as usize)) {
+                    map.remove(&number);
+                }
+                prop_assert_eq!(window.len(), queue.len());
+                for number in 0..9_000 {
+                    prop_assert_eq!(window.find(id_of(number), RouteHash(0)), map.get(&number).copied());
+                }
+            }
+        }
     }
 }

@@ -63,7 +63,7 @@ pub(super) static SECTION: Section = Section {
             "timeline.dedupe_ids_max",
             &Field::new(|c| &mut c.timeline.dedupe_ids_max, Count(0..=100_000_000)),
             "Number of event ids that are remembered to detect repeats. A repeated event is not \
-             stored again: its publisher gets the index of the first one. Each id takes about 100 \
+             stored again: its publisher gets the index of the first one. Each id takes about 50 \
              bytes of memory. 0 disables the detection.",
         ),
         Setting::reloadable(
