@@ -194,7 +194,7 @@ async fn serve(
     };
     write_stdout(&banner::render(&agent, dev, &protection));
     #[cfg(target_os = "linux")]
-    crate::program_memory::return_after_start();
+    crate::program_memory::keep_returning();
     let mut progress = std::pin::pin!(agent.startup_progress().fuse());
     let mut running = std::pin::pin!(agent.run(shutdown, reload));
     loop {

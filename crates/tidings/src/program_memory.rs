@@ -1,7 +1,9 @@
-//! Returns the memory of code that only the start needs.
+//! Returns memory that the agent no longer needs to the system.
 //!
-//! The start runs through most of the program, and Linux counts these parts of its file as the agent's memory until
-//! another program needs the space. An idle agent uses a tenth of them.
+//! - The start runs through most of the program, and Linux counts these parts of its file as the agent's memory until
+//!   another program needs the space. An idle agent uses a tenth of them.
+//! - glibc's allocator keeps freed memory for the thread that allocated it. When work moves to another thread, as
+//!   after the start, the memory of its caches would be needed once more for each thread.
 
 use std::time::Duration;
 use std::{fs, io, ptr, thread};
@@ -10,16 +12,55 @@ use rustix::mm::{Advice, madvise};
 
 /// Time from the start until an agent usually only does what it will do later.
 const START_DURATION: Duration = Duration::from_secs(5);
+/// How often the agent checks whether its memory has grown.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// Growth after which freed memory is returned. Returning it takes some milliseconds, and using it again costs page
+/// faults.
+const GROWTH_BYTES: u64 = 8 << 20;
 
-/// Returns the memory at the end of the start, and does not wait for it. Code that is needed again comes from the page
+/// Returns memory from the end of the start on, in a thread of its own. Code that is needed again comes from the page
 /// cache.
-pub fn return_after_start() {
-    let thread = thread::Builder::new().name("start-memory".to_owned());
+pub fn keep_returning() {
+    let thread = thread::Builder::new().name("memory".to_owned());
     // If this fails, the program only needs more memory.
-    let _ = thread.spawn(|| {
+    let _ = thread.spawn(|| -> io::Result<()> {
         thread::sleep(START_DURATION);
         let _ = return_program_pages();
+        let mut lowest = 0;
+        loop {
+            lowest = return_heap_if_grown(lowest)?;
+            thread::sleep(CHECK_INTERVAL);
+        }
     });
+}
+
+/// Takes and returns the lowest size of the heap since freed memory was last returned.
+fn return_heap_if_grown(lowest: u64) -> io::Result<u64> {
+    let size = heap_bytes()?;
+    if size < lowest + GROWTH_BYTES {
+        return Ok(lowest.min(size));
+    }
+    // musl's allocator returns freed memory by itself.
+    #[cfg(target_env = "gnu")]
+    {
+        // SAFETY: this is glibc's declaration. Any thread may call the function at any time.
+        #[allow(unsafe_code)]
+        unsafe extern "C" {
+            safe fn malloc_trim(kept_bytes: usize) -> std::ffi::c_int;
+        }
+        malloc_trim(0);
+    }
+    heap_bytes()
+}
+
+/// Resident memory that belongs to no file.
+fn heap_bytes() -> io::Result<u64> {
+    let status = fs::read_to_string("/proc/self/status")?;
+    let size = status
+        .lines()
+        .find_map(|line| line.strip_prefix("RssAnon:"));
+    let kibibytes = size.and_then(|size| size.trim_end_matches("kB").trim().parse::<u64>().ok());
+    Ok(kibibytes.ok_or(io::ErrorKind::InvalidData)? << 10)
 }
 
 fn return_program_pages() -> io::Result<()> {
@@ -99,5 +140,23 @@ mod tests {
             resident_code() < before
         });
         assert!(is_smaller);
+    }
+
+    #[test]
+    #[cfg(target_env = "gnu")]
+    fn freed_memory_between_used_memory_is_returned() {
+        const BLOCK_BYTES: usize = 32 << 10;
+        const FREED_BYTES: usize = 128 << 20;
+        let pairs =
+            (0..FREED_BYTES / BLOCK_BYTES).map(|_| (vec![1u8; BLOCK_BYTES], vec![1u8; 2_000]));
+        let (freed, used): (Vec<_>, Vec<_>) = pairs.unzip();
+        drop(std::hint::black_box(freed));
+        let before = heap_bytes().unwrap();
+        let after = return_heap_if_grown(0).unwrap();
+        assert!(
+            after + FREED_BYTES as u64 / 2 < before,
+            "{before} to {after}"
+        );
+        drop(std::hint::black_box(used));
     }
 }

@@ -16,25 +16,22 @@ const MIB: u64 = 1 << 20;
 
 /// The figures of "How much memory and disk to plan" in `docs/operations.md`, for the limits of this cluster.
 fn planned_bytes(agent: usize, events: u64) -> u64 {
-    let used = used_bytes_max(agent, events);
-    let kept_by_allocator = used / 3;
-    used + kept_by_allocator
-}
-
-fn used_bytes_max(agent: usize, events: u64) -> u64 {
     let (at_start, buffered_requests) = (25_000_000, 32 * MIB);
     if agent == RELAY {
         let rings = 64 * MIB;
         return at_start + buffered_requests + rings;
     }
-    let (state, ids) = (MIB, 100 * events.min(1_000_000));
+    let (state, ids) = (MIB, 50 * events.min(1_000_000));
     let (ring, history_reads, queue) = (64 * MIB, 32 * MIB, 16 * MIB);
+    let (indexes, read_buffers) = ((16 * events).min(64 * MIB), 29 * MIB);
     let (peer_messages, log_entries) = (64 * MIB, 32 * MIB);
     at_start
         + state
         + ids
         + ring
         + history_reads
+        + indexes
+        + read_buffers
         + buffered_requests
         + queue
         + peer_messages
