@@ -13,6 +13,7 @@
 mod event_times;
 mod page;
 mod position;
+mod ranges;
 mod rates;
 
 pub(crate) use event_times::EventTimes;

@@ -12,11 +12,11 @@ use tidings_timeline::{HistoryError, HistoryReader};
 
 use super::event_times::Block;
 use super::position::first_at;
+use super::ranges::read_ranges;
 use crate::app::ServerApp;
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::filter_parameters::parse_filter;
-use crate::frame_lines::{index_of, split_lines};
 use crate::freshness::check_has_history;
 use crate::query_parameters::QueryParameters;
 use crate::response::{json_response, set_no_store, set_timeline_header};
@@ -290,37 +290,14 @@ impl Step {
     ) -> Result<u64, HistoryError> {
         let wanted =
             |event: &&EventView<'_>| times.contains(&event.time()) && filter.matches(event);
-        let (mut read_frames, mut bytes) = (0, 0);
-        for range in frames {
-            let mut next = range.start;
-            while next < range.end && bytes < bytes_max {
-                let read = match history.read(next, bytes_max - bytes, digests) {
-                    // Retention has removed the frames in the meantime.
-                    Err(HistoryError::Gap { .. }) => {
-                        next = range.end;
-                        break;
-                    }
-                    read => read?,
-                };
-                next = read.next.min(range.end);
-                for line in split_lines(&read.bytes) {
-                    if index_of(line) >= range.end {
-                        break;
-                    }
-                    bytes += line.len() + 1;
-                    if !filter.may_match(line) {
-                        continue;
-                    }
-                    let Ok(frame) = FrameView::parse(line) else {
-                        continue;
-                    };
-                    let events = frame.events().iter().filter(wanted);
-                    events.for_each(|event| self.add(&event.topic()));
-                }
+        read_ranges(history, frames, bytes_max, digests, |line| {
+            if filter.may_match(line)
+                && let Ok(frame) = FrameView::parse(line)
+            {
+                let events = frame.events().iter().filter(wanted);
+                events.for_each(|event| self.add(&event.topic()));
             }
-            read_frames += next.get() - range.start.get();
-        }
-        Ok(read_frames)
+        })
     }
 
     fn add(&mut self, topic: &str) {
