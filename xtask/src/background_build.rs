@@ -3,7 +3,7 @@
 use std::process::{Command, Stdio};
 use std::thread::{self, JoinHandle};
 
-/// Builds the separate workspaces while the tests run, which mostly wait.
+/// Builds during a step that mostly waits, such as downloads or the tests.
 ///
 /// It prints nothing: the step that needs a build runs cargo again, which reports errors.
 pub struct BackgroundBuild {

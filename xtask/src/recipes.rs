@@ -48,13 +48,14 @@ const FUZZ_SECONDS: u32 = 60;
 /// built: another selection of crates has other features, and cargo would build the libraries again.
 pub fn test(workspace: &Workspace) -> ExitCode {
     let mut steps = Steps::bounded(TEST_STEP_LIMIT);
+    // Tests do not build the programs that only other packages' tests start.
+    let build =
+        || workspace.cargo("build --quiet --profile bench --workspace --bins --tests".split(' '));
+    let early_build = BackgroundBuild::start(vec![build()]);
     let tools = install_tools(workspace, &mut steps);
     let programs = steps.attempt("build", || {
-        // Tests do not build the programs that only other packages' tests start.
-        commands::run(
-            &mut workspace
-                .cargo("build --quiet --profile bench --workspace --bins --tests".split(' ')),
-        )?;
+        early_build.finish();
+        commands::run(&mut build())?;
         let mut programs = TestProgram::build(&mut tests(workspace, &tools))?;
         let mut examples = tests(workspace, &tools);
         examples.arg("--doc");

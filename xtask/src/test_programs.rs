@@ -15,7 +15,9 @@ use crate::child::run_all_lines;
 /// Programs that run at once, for each processor.
 const PROGRAMS_PER_PROCESSOR: usize = 2;
 /// The programs that take longest. They start first, so that no processor is idle at the end.
-const SLOWEST: [&str; 6] = ["serf", "packages", "crash", "delivery", "cluster", "logs"];
+const SLOWEST: [&str; 9] = [
+    "serf", "packages", "crash", "delivery", "cluster", "logs", "page", "disk", "gluster",
+];
 
 /// A test program that cargo has built.
 pub struct TestProgram {
