@@ -1,3 +1,8 @@
+mod loops;
+mod patterns;
+mod payload_fields;
+mod rules;
+
 use std::fmt;
 use std::sync::{Arc, LazyLock};
 
@@ -8,11 +13,11 @@ use cel::context::VariableResolver;
 use cel::{Context, Env, IdedExpr, Value};
 use thiserror::Error;
 
-use crate::expression_rules::ExpressionAnalysis;
+use self::patterns::Literals;
+use self::payload_fields::PayloadFields;
+use self::rules::ExpressionAnalysis;
 use crate::frame_view::EventView;
 use crate::json_text::push_json_string;
-use crate::loops;
-use crate::patterns::{self, Literals};
 use crate::search::{Search, SearchError};
 
 /// How long an expression may be: 2 KiB of text.
@@ -90,7 +95,8 @@ struct Program {
     /// The condition without them. `None` if nothing is left.
     root: Option<IdedExpr>,
     literals: Literals,
-    reads_payload: bool,
+    /// `None` if the condition does not read the payload.
+    payload_fields: Option<PayloadFields>,
     /// Upper bound of how often each payload value is read.
     cost: usize,
 }
@@ -280,6 +286,8 @@ impl Expression {
             return Err(violation);
         }
         let literals = Literals::compile(&mut root)?;
+        let reads_payload = analysis.names.contains("Payload");
+        let payload_fields = reads_payload.then(|| PayloadFields::of(&mut root));
         loops::lower(&mut root);
         let mut required = Vec::new();
         Ok(Expression {
@@ -288,7 +296,7 @@ impl Expression {
                 root: take_required(root, &literals, &mut required),
                 required,
                 literals,
-                reads_payload: analysis.names.contains("Payload"),
+                payload_fields,
                 cost: analysis.cost,
             }),
         })
@@ -344,12 +352,12 @@ impl Expression {
         let Some(root) = &program.root else {
             return true;
         };
-        let payload = if program.reads_payload {
+        let payload = if let Some(fields) = &program.payload_fields {
             let values = 1 + memchr::memchr_iter(b',', event.payload().as_bytes()).count();
             if values.saturating_mul(program.cost) > VALUE_READS_MAX {
                 return false;
             }
-            let Ok(decoded) = serde_json::from_str::<serde_json::Value>(event.payload()) else {
+            let Ok(decoded) = fields.decode(event.payload()) else {
                 return false;
             };
             let Ok(value) = to_cel(decoded).try_into() else {

@@ -13,8 +13,8 @@ use cel::common::value::{CowVal, StaticVal, Val};
 use cel::{Env, ExecutionError, IdedExpr};
 use regex::{Regex, RegexBuilder};
 
-use crate::expression::ExpressionError;
-use crate::expression_rules::literal_of;
+use super::ExpressionError;
+use super::rules::literal_of;
 use crate::search::Search;
 
 /// Maximum number of patterns in one filter, and of searches.

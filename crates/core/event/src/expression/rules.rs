@@ -17,8 +17,8 @@ use std::collections::BTreeSet;
 use cel::IdedExpr;
 use cel::common::ast::{CallExpr, EntryExpr, Expr, IdedEntryExpr, LiteralValue, operators};
 
-use crate::expression::ExpressionError;
-use crate::loops::{self, TWO_VARIABLE_MACROS, root_of};
+use super::ExpressionError;
+use super::loops::{self, TWO_VARIABLE_MACROS, root_of};
 
 /// Fields of an event whose length limit is far below that of a payload.
 const SHORT_TEXTS: [&str; 9] = [

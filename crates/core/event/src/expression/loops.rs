@@ -8,7 +8,7 @@
 //! ```
 //!
 //! [`bind_values`] turns both into a loop with two variables, whose body reads only its own entry. The rules of
-//! `expression_rules` are checked on that form. [`lower`] then makes it a loop of the engine, over `[key, value]` pairs.
+//! `rules` are checked on that form. [`lower`] then makes it a loop of the engine, over `[key, value]` pairs.
 
 use std::mem::take;
 
@@ -220,7 +220,7 @@ fn call_of(function: &str, args: Vec<IdedExpr>) -> Expr {
 }
 
 /// The operands of an expression that can contain text of the filter.
-fn children(expression: &mut IdedExpr) -> Vec<&mut IdedExpr> {
+pub(crate) fn children(expression: &mut IdedExpr) -> Vec<&mut IdedExpr> {
     match &mut expression.expr {
         Expr::Call(call) => {
             let target = call.target.as_deref_mut();
