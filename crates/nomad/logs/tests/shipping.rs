@@ -276,6 +276,11 @@ async fn repeated_line_has_same_id_in_elasticsearch() {
     let shipper = node.ship(json!({"to": "elasticsearch", "url": server.address, "index": "logs"}));
     let again = until("the lines again", || server.accepted().get(1).cloned()).await;
     assert_eq!(bulk(&again), first);
+
+    fs::write(node.log_path("server.stdout.0"), "new\n").unwrap();
+    let rewritten = until("the new line", || server.accepted().get(2).cloned()).await;
+    let (id, message) = bulk(&rewritten).pop_first().unwrap();
+    assert!(message == "new" && !first.contains_key(&id));
     shipper.stop().await;
 }
 

@@ -3,7 +3,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use serde_json::{Map, Value, json};
-use xxhash_rust::xxh3::xxh3_128;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use super::config::{DirectConfig, Target};
 use super::json::push_escaped;
@@ -254,8 +254,11 @@ impl Batch {
     fn push_object(&mut self, envelope: &Envelope, line: &Line<'_>, timestamp: u128) {
         let body = &mut self.body;
         if let Encoding::Bulk { index } = &self.encoding {
-            // A line that is sent again has the same ID, so Elasticsearch does not store it twice.
-            let id = envelope.path_hash ^ u128::from(line.offset);
+            // A line that is sent again has the same ID, so Elasticsearch does not store it twice. The text tells
+            // it from another line at its offset, after the file was truncated.
+            let id = envelope.path_hash
+                ^ (u128::from(xxh3_64(line.text)) << 64)
+                ^ u128::from(line.offset);
             let action = format!(
                 "{{\"create\":{{\"_index\":{},\"_id\":\"{id:032x}\"}}}}\n",
                 json!(index)
