@@ -106,7 +106,8 @@ impl Publisher<'_> {
         let cas = self.entries.get(&job).copied().unwrap_or_default();
         let exists = cas == 0 || self.random.percent(80);
         let (key, namespace) = (job_name(job), team.namespace());
-        let payload = format!(r#"{{"Port":{}}}"#, self.random.below(65_536));
+        let port = self.random.below(65_536);
+        let payload = format!(r#"{{"Service":{{"Port":{port},"ServiceName":"{key}"}}}}"#);
         let (method, body, payload) = match exists {
             true => ("PUT", &*payload, &*payload),
             false => ("DELETE", "", "null"),

@@ -2,6 +2,7 @@
 
 mod connection;
 mod history;
+mod nomad;
 mod rates;
 mod state;
 mod streams;
@@ -31,7 +32,7 @@ struct Action {
     run: fn(&Visit<'_>, Random) -> Result<usize>,
 }
 
-const ACTIONS: [Action; 8] = [
+const ACTIONS: [Action; 9] = [
     Action {
         name: "stream",
         weight: 8,
@@ -56,6 +57,11 @@ const ACTIONS: [Action; 8] = [
         name: "state",
         weight: 2,
         run: state::list,
+    },
+    Action {
+        name: "Nomad's services",
+        weight: 1,
+        run: nomad::services,
     },
     Action {
         name: "webhook",
