@@ -1,8 +1,11 @@
 use std::sync::Arc;
 
+use bytes::Bytes;
 use tidings_timeline::Turns;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{JoinError, spawn_blocking};
+
+use crate::error::ApiError;
 
 /// Concurrent reads of history pages and rates; further requests wait. Each keeps a core or a disk busy
 /// for some milliseconds, which publishers and subscribers need too.
@@ -16,6 +19,10 @@ pub(crate) const DIGESTS_MAX: usize = 2;
 pub(crate) const SNAPSHOT_SAVES_MAX: usize = 2;
 /// Concurrent snapshot restores. Each has a whole state in memory.
 const SNAPSHOT_RESTORES_MAX: usize = 1;
+/// Size of all long lists that are being sent. Each is in memory until its client has read it.
+const SENT_LISTS_BYTES_MAX: usize = 256 << 20;
+/// A list of up to this size is always sent, like any other response.
+const SHORT_LIST_BYTES_MAX: usize = 256 << 10;
 
 /// Limits on how many expensive requests run at the same time.
 #[derive(Debug)]
@@ -27,6 +34,19 @@ pub(crate) struct Permits {
     pub(crate) digests: Arc<Semaphore>,
     pub(crate) snapshot_saves: Arc<Semaphore>,
     pub(crate) snapshot_restores: Arc<Semaphore>,
+    sent_list_bytes: Arc<Semaphore>,
+}
+
+/// A list that counts towards [`SENT_LISTS_BYTES_MAX`].
+struct SentList {
+    text: Bytes,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl AsRef<[u8]> for SentList {
+    fn as_ref(&self) -> &[u8] {
+        &self.text
+    }
 }
 
 /// Runs a limited number of jobs on threads that may block.
@@ -65,6 +85,23 @@ impl Permits {
             digests: Arc::new(Semaphore::new(DIGESTS_MAX)),
             snapshot_saves: Arc::new(Semaphore::new(SNAPSHOT_SAVES_MAX)),
             snapshot_restores: Arc::new(Semaphore::new(SNAPSHOT_RESTORES_MAX)),
+            sent_list_bytes: Arc::new(Semaphore::new(SENT_LISTS_BYTES_MAX)),
+        }
+    }
+
+    /// Makes the body of a response from a list, whose memory counts until the body is sent.
+    pub(crate) fn list_body(&self, text: impl Into<Bytes>) -> Result<Bytes, ApiError> {
+        let text = text.into();
+        if text.len() <= SHORT_LIST_BYTES_MAX {
+            return Ok(text);
+        }
+        let bytes = text.len().min(SENT_LISTS_BYTES_MAX) as u32;
+        match Arc::clone(&self.sent_list_bytes).try_acquire_many_owned(bytes) {
+            Ok(_permit) => Ok(Bytes::from_owner(SentList { text, _permit })),
+            Err(_) => Err(ApiError::overloaded(format!(
+                "other clients are still reading lists of up to {} MiB in all: try again later, or ask for a shorter list",
+                SENT_LISTS_BYTES_MAX >> 20
+            ))),
         }
     }
 }
@@ -74,6 +111,19 @@ mod tests {
     use futures_util::FutureExt as _;
 
     use super::*;
+
+    #[test]
+    fn g8_unread_lists_share_a_fixed_amount_of_memory() {
+        let permits = Permits::new();
+        let long = Bytes::from(vec![0; SENT_LISTS_BYTES_MAX / 64]);
+        let mut unread: Vec<_> = (0..100)
+            .map_while(|_| permits.list_body(long.clone()).ok())
+            .collect();
+        assert_eq!(unread.len(), 64);
+        assert!(permits.list_body("[]").is_ok());
+        unread.pop();
+        assert!(permits.list_body(long).is_ok());
+    }
 
     #[tokio::test]
     async fn job_of_a_disconnected_client_counts_until_it_ends() {

@@ -280,7 +280,7 @@ pub(crate) async fn list(
     };
     let mut response = with_index_headers(
         &app,
-        json_text_response(body),
+        json_text_response(app.permits.list_body(body)?),
         &view,
         topic_index(&view, &topic, caller.grants()),
     );

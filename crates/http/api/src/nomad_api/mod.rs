@@ -83,7 +83,7 @@ pub(crate) async fn read(
     };
     let body = read.await;
     let response = match body.map_err(|_| ApiError::internal("cannot list the objects"))?? {
-        Some(body) => json_text_response(body),
+        Some(body) => json_text_response(app.permits.list_body(body)?),
         // Programs compare the text.
         None => (StatusCode::NOT_FOUND, endpoint.not_found()).into_response(),
     };
