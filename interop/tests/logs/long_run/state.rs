@@ -37,6 +37,8 @@ pub fn check_equal(nomad: &NomadCluster, server: &Agent) -> Result<()> {
         };
         let listed = nomad.get(&format!("/v1/{list}?namespace=*"))?;
         let listed = listed.as_array().context("a list")?.iter();
+        // Only a management token sees the cancelled evaluations of Nomad's own garbage collection.
+        let listed = listed.filter(|it| it["Namespace"] != "-");
         let listed: BTreeSet<_> = listed.map(describe).collect();
         let entries = server.get_json(&format!("/v1/state/{topic}?namespace=*"))?;
         let entries = entries.as_array().context("a list")?.iter();
