@@ -97,6 +97,8 @@ fn events_of_three_gluster_servers_share_one_timeline() -> Result<()> {
     let mut stream = agents[2].stream("/v1/event/stream?from=beginning")?;
     let mut events = Vec::new();
     read_until(&mut stream, &mut events, "BRICK_CONNECTED", 3)?;
+    // Events of different servers have no fixed order.
+    read_until(&mut stream, &mut events, "VOLUME_START", 1)?;
     servers[0].kill_glusterd()?;
     read_until(&mut stream, &mut events, "PEER_DISCONNECT", 1)?;
     let of_type = |event_type: &str| -> Vec<&Value> {
