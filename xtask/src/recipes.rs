@@ -23,7 +23,7 @@ const CRASH_ROUNDS_SHORT: u32 = 20;
 pub const CLUSTER_ROUNDS: u32 = 10;
 /// Seeds within `cargo xtask test`, the same on every machine, and how long they may take together.
 const SIMULATION_SEEDS: u32 = 150;
-const SIMULATION_SECONDS: u32 = 120;
+const SIMULATION_SECONDS: u32 = 60;
 /// How long a step of `cargo xtask test` may take, except the tests of the workspace.
 const TEST_STEP_LIMIT: Duration = Duration::from_secs(30 * 60);
 /// How long one test program may take. The longest needs four minutes.
