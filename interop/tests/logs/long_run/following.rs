@@ -10,7 +10,7 @@ use tidings_interop::{Agent, AgentOptions, tidings, unused_address, unused_ip};
 use super::chat::Chat;
 use super::plan::FollowerFault;
 use super::state::{self, TOPICS};
-use super::statuses::{StatusSampler, judge_server};
+use super::statuses::{StatusSampler, parse_server_status};
 use super::timeline::Timeline;
 use super::waiting::eventually;
 use super::workload::{Denied, Workload};
@@ -45,7 +45,7 @@ impl Following {
         status.args(["status", "--output", "json"]);
         status.env("TIDINGS_ADDR", server.url());
         Ok(Following {
-            status: StatusSampler::start(status, judge_server),
+            status: StatusSampler::start(status, parse_server_status),
             chat: Chat::subscribe(&server)?,
             timeline: Timeline::default(),
             server,

@@ -6,7 +6,7 @@
 //! - each change is on the timeline, or within a gap event ([`timeline`]);
 //! - the chat has the outcome of each deployment once, in Nomad's order ([`chat`]);
 //! - each numbered line has arrived ([`target`]), or is counted as lost ([`losses`]);
-//! - the statuses have named each problem while it lasted, and say "ok" again ([`statuses`]).
+//! - the statuses have named each problem while it lasted, and report "ok" again ([`statuses`]).
 //!
 //! `CONTRIBUTING.md` describes the variables that select other runs.
 

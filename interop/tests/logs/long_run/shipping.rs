@@ -14,7 +14,7 @@ use super::losses::{self, Loss, LostCount};
 use super::plan::ShipperFault;
 use super::printer::{LINE_BYTES, Printer};
 use super::shipper::Shipper;
-use super::statuses::{StatusSampler, judge_shipper};
+use super::statuses::{StatusSampler, parse_shipper_status};
 use super::target::Target;
 use super::timeline::Timeline;
 use super::waiting::{eventually, within};
@@ -60,7 +60,7 @@ impl Shipping {
         );
         let shipper = Shipper::start(folder.path(), &config)?;
         Ok(Shipping {
-            status: StatusSampler::start(shipper.command("status")?, judge_shipper),
+            status: StatusSampler::start(shipper.command("status")?, parse_shipper_status),
             printer: Printer::start(workload, folder.path())?,
             shipper,
             target,
@@ -112,7 +112,7 @@ impl Shipping {
         losses::check_gap_events(timeline, &self.losses, self.counted)
     }
 
-    /// Waits until the lines of these short jobs have arrived, and the status says "ok".
+    /// Waits until the lines of these short jobs have arrived, and the status reports "ok".
     pub fn await_healthy(&mut self, short_jobs: &[String]) -> Result<()> {
         let begun = Instant::now();
         eventually(|| self.target.check_short_jobs(short_jobs))?;

@@ -1,4 +1,4 @@
-//! Runs `tidings status` and `tidings logs status` throughout, and judges what they said during a fault.
+//! Polls `tidings status` and `tidings logs status`. The test asserts that the samples report each fault while it lasts.
 
 use std::process::{Command, Output};
 use std::sync::Arc;
@@ -33,7 +33,7 @@ pub struct StatusSampler {
 }
 
 /// Whether `tidings status --output json` shows no problem with Nomad, and the text about Nomad.
-pub fn judge_server(output: &Output) -> (bool, String) {
+pub fn parse_server_status(output: &Output) -> (bool, String) {
     let status: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
     let nomad = &status["Nomad"][0];
     let is_ok = nomad["Follows"] == true && nomad["Problem"].is_null();
@@ -41,7 +41,7 @@ pub fn judge_server(output: &Output) -> (bool, String) {
 }
 
 /// Whether `tidings logs status` shows no problem in its text or in its exit code, and its text.
-pub fn judge_shipper(output: &Output) -> (bool, String) {
+pub fn parse_shipper_status(output: &Output) -> (bool, String) {
     let text = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
     let text = text.concat();
     let says_ok = text.split_whitespace().take(2).eq(["health", "ok"]);
@@ -49,14 +49,14 @@ pub fn judge_shipper(output: &Output) -> (bool, String) {
 }
 
 impl StatusSampler {
-    pub fn start(mut command: Command, judge: fn(&Output) -> (bool, String)) -> StatusSampler {
+    pub fn start(mut command: Command, parse: fn(&Output) -> (bool, String)) -> StatusSampler {
         let samples = Arc::<Mutex<Vec<Sample>>>::default();
         let (stop, stopped) = mpsc::channel();
         let recorded = Arc::clone(&samples);
         let thread = thread::spawn(move || {
             while stopped.recv_timeout(SAMPLE_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 let started_at = Instant::now();
-                let (is_ok, text) = judge(&process::output(&mut command).unwrap());
+                let (is_ok, text) = parse(&process::output(&mut command).unwrap());
                 recorded.lock().push(Sample {
                     started_at,
                     is_ok,
@@ -71,7 +71,7 @@ impl StatusSampler {
     }
 
     /// Call this before a fault ends that began at `since`. Checks that the status names a problem that contains
-    /// `cause`, and has not said "ok" since it first did.
+    /// `cause`, and has not reported "ok" since it first did.
     pub fn check_names_problem(&self, since: Instant, cause: &str) -> Result<()> {
         let relapse = within(NOTICE_TIMEOUT, || {
             let samples = self.samples.lock();
@@ -91,7 +91,7 @@ impl StatusSampler {
         }
     }
 
-    /// Waits for a sample after `since` that says "ok".
+    /// Waits for a sample after `since` that reports "ok".
     pub fn await_ok(&self, since: Instant) -> Result<()> {
         eventually(|| {
             let samples = self.samples.lock();
