@@ -645,7 +645,7 @@ mod tests {
             vec!["tidings", "publish", "Topic"],
             vec!["tidings", "publish", "Topic", "Type", "--ndjson", "-"],
             vec!["tidings", "publish", "--ndjson", "-", "--key", "k"],
-            vec!["tidings", "stream", "--from", "yesterday"],
+            vec!["tidings", "stream", "--from", "soon"],
             vec!["tidings", "stream", "--count", "0"],
             vec!["tidings", "completions", "cmd"],
             vec!["tidings", "verify"],

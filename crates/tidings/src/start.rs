@@ -1,13 +1,13 @@
 //! Where to start reading the timeline: at a named place, an index or a time.
 
 use std::str::FromStr;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use anyhow::Context as _;
+use jiff::tz::TimeZone;
 use tidings_client::{Client, From};
 use tidings_event::{Index, Timestamp};
-
-use crate::time_span::parse_millis;
+use tidings_typed_time::TypedTime;
 
 /// The value of `--from`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,11 +16,12 @@ pub enum Start {
     Time(PointInTime),
 }
 
-/// A time, or how long ago it was.
+/// A time as the user typed it, in the local time zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PointInTime {
-    Ago(Duration),
-    At(Timestamp),
+pub struct PointInTime {
+    pub typed: TypedTime,
+    /// Its meaning when it was parsed, so that `2h` does not move while a command runs.
+    time: Timestamp,
 }
 
 impl Start {
@@ -34,15 +35,13 @@ impl Start {
 }
 
 impl PointInTime {
+    pub fn timestamp(self) -> Timestamp {
+        self.time
+    }
+
     /// Index of the first frame from this time on.
     pub async fn index(self, client: &Client) -> anyhow::Result<Index> {
-        let time = match self {
-            PointInTime::At(time) => time,
-            PointInTime::Ago(span) => {
-                let time = SystemTime::now().checked_sub(span);
-                time.unwrap_or(SystemTime::UNIX_EPOCH).into()
-            }
-        };
+        let time = self.time;
         let index = client.history_index_at(time).await;
         index.with_context(|| format!("cannot find the events since {time}"))
     }
@@ -57,10 +56,8 @@ impl FromStr for Start {
         if let Ok(from) = place.parse() {
             return Ok(Start::At(from));
         }
-        text.parse().map(Start::Time).map_err(|_| {
-            "use beginning, now, snapshot, backlog, an index, a time such as 2026-11-22T07:45:00Z, or how long ago, \
-             such as 1h"
-                .to_owned()
+        text.parse().map(Start::Time).map_err(|problem| {
+            format!("{problem}; or use beginning, now, snapshot, backlog or an index")
         })
     }
 }
@@ -68,19 +65,21 @@ impl FromStr for Start {
 impl FromStr for PointInTime {
     type Err = String;
 
-    /// Parses a duration such as `1h`, a date (midnight in UTC), or a date with a time and its zone.
     fn from_str(text: &str) -> Result<PointInTime, String> {
-        if let Ok(millis) = parse_millis(text) {
-            return Ok(PointInTime::Ago(Duration::from_millis(millis)));
-        }
-        let time = text.parse::<Timestamp>();
-        let midnight = || format!("{text}T00:00:00Z").parse::<Timestamp>();
-        time.or_else(|_| midnight())
-            .map(PointInTime::At)
-            .map_err(|_| {
-                "use a duration such as 30m, 1h or 7d, or a time such as 2026-11-22 or 2026-11-22T07:45:00Z"
-                    .to_owned()
-            })
+        let typed: TypedTime = text.parse().map_err(|error| format!("{error}"))?;
+        let zone = match TimeZone::try_system() {
+            Ok(zone) => zone,
+            Err(_) if typed.is_local() && std::env::var_os("TZ").is_some() => {
+                return Err(
+                    "the time zone in TZ is unknown: use a name such as Europe/Berlin, or install tzdata"
+                        .to_owned(),
+                );
+            }
+            // A machine without a configured zone, such as a container, uses UTC.
+            Err(_) => TimeZone::UTC,
+        };
+        let time = typed.resolve(SystemTime::now().into(), &zone);
+        Ok(PointInTime { typed, time })
     }
 }
 
@@ -88,22 +87,28 @@ impl FromStr for PointInTime {
 mod tests {
     use super::*;
 
+    fn time_of(text: &str) -> Timestamp {
+        match text.parse() {
+            Ok(Start::Time(time)) => time.timestamp(),
+            other => panic!("{text} is {other:?}"),
+        }
+    }
+
     #[test]
     fn starts_are_places_indexes_times_and_durations() {
         assert_eq!("now".parse(), Ok(Start::At(From::Now)));
         assert_eq!("state".parse::<Start>(), "snapshot".parse());
         assert_eq!("42".parse(), Ok(Start::At(From::Index(Index(42)))));
-        let hour = PointInTime::Ago(Duration::from_secs(3600));
-        assert_eq!("1h".parse(), Ok(Start::Time(hour)));
+        assert!(time_of("yesterday") < time_of("today"));
+        assert!(time_of("1h30m") < time_of("1h"));
         for text in [
             "2026-11-22",
             "2026-11-22T00:00:00Z",
             "2026-11-22T01:00:00+01:00",
         ] {
-            let midnight = "2026-11-22T00:00:00Z".parse().unwrap();
-            assert_eq!(text.parse(), Ok(Start::Time(PointInTime::At(midnight))));
+            assert_eq!(time_of(text), "2026-11-22T00:00:00Z".parse().unwrap());
         }
-        for wrong in ["yesterday", "1x", "-1h", ""] {
+        for wrong in ["soon", "1x", "-1h", ""] {
             assert!(wrong.parse::<Start>().is_err(), "{wrong}");
         }
     }

@@ -13,7 +13,7 @@ use tidings_delivery::Webhook;
 
 use crate::output::{self, OutputArgs, pluralize};
 use crate::printable::printable;
-use crate::start::PointInTime;
+use crate::start::Start;
 use delivery_args::{DeliveryArgs, start_position};
 
 /// Verbs for webhooks.
@@ -319,8 +319,8 @@ pub async fn run(verb: WebhookVerb, client: Client) -> anyhow::Result<ExitCode> 
 
 /// Replaces a time in the field `From` by the index of the first event since then, which the API expects.
 async fn resolve_start(client: &Client, settings: &mut Value) -> anyhow::Result<()> {
-    let time = settings["From"].as_str().map(str::parse::<PointInTime>);
-    if let Some(Ok(time)) = time {
+    let start = settings["From"].as_str().map(str::parse::<Start>);
+    if let Some(Ok(Start::Time(time))) = start {
         settings["From"] = json!(time.index(client).await?);
     }
     Ok(())

@@ -98,6 +98,7 @@ mod state_topics;
 mod status;
 mod status_source;
 mod stream;
+mod time_parameters;
 mod timeline;
 mod token;
 mod tokens;

@@ -20,6 +20,7 @@ use crate::filter_parameters::parse_filter;
 use crate::freshness::check_has_history;
 use crate::query_parameters::QueryParameters;
 use crate::response::{json_response, set_no_store, set_timeline_header};
+use crate::time_parameters::parse_time;
 
 /// Steps per request.
 const STEPS_MAX: i64 = 240;
@@ -90,18 +91,7 @@ struct Step {
 
 impl Span {
     fn parse(query: &QueryParameters<'_>, now: Timestamp) -> Result<Span, ApiError> {
-        let time = |name: &str| match query.get(name) {
-            None => Ok(None),
-            Some(text) => match text.parse::<Timestamp>() {
-                Ok(time) => Ok(Some(time.as_unix_micros())),
-                Err(_) => Err(ApiError::bad_request(
-                    "time_invalid",
-                    format!(
-                        "{name} is not an RFC 3339 time: use, for example, 2026-11-22T07:45:00Z"
-                    ),
-                )),
-            },
-        };
+        let time = |name| parse_time(query, name).map(|time| time.map(Timestamp::as_unix_micros));
         let step = match query.get("step") {
             None => STEP_MICROS,
             Some(text) => text

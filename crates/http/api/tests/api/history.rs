@@ -261,7 +261,7 @@ async fn invalid_history_requests_are_rejected() {
             &format!("/v1/history?search={}", "a+".repeat(65)),
             "search_invalid",
         ),
-        ("/v1/history/rates?from=now", "time_invalid"),
+        ("/v1/history/rates?from=soon", "time_invalid"),
         ("/v1/history/rates?step=0s", "step_invalid"),
         (
             "/v1/history/rates?from=2020-01-01T00:00:00Z&step=1s",
