@@ -3,7 +3,7 @@ use std::borrow::Cow;
 use thiserror::Error;
 
 use crate::digest::{Digest, RouteHash};
-use crate::json_text::end_of_string;
+use crate::json_cursor::{end_of_container, end_of_string, unescape};
 use crate::{Index, Timestamp};
 
 /// Begins the only optional field of an event.
@@ -214,15 +214,6 @@ impl<'a> EventView<'a> {
     }
 }
 
-fn unescape(escaped: &str) -> Cow<'_, str> {
-    if !escaped.as_bytes().contains(&b'\\') {
-        return Cow::Borrowed(escaped);
-    }
-    // Text with an invalid escape sequence is returned unchanged.
-    serde_json::from_str::<String>(&format!("\"{escaped}\""))
-        .map_or(Cow::Borrowed(escaped), Cow::Owned)
-}
-
 /// Iterates over the events of a frame without allocating.
 pub(crate) struct FrameWalk<'a> {
     pub(crate) index: Index,
@@ -418,29 +409,7 @@ impl<'a> FrameWalk<'a> {
         if bytes.get(start) != Some(&b'{') {
             return Err(wrong);
         }
-        let mut depth = 0_usize;
-        let mut at = start;
-        // Only quotes, braces and the end matter: an object cannot end inside brackets.
-        while let Some(found) =
-            memchr::memchr3(b'"', b'{', b'}', bytes.get(at..).unwrap_or_default())
-        {
-            at += found;
-            match bytes[at] {
-                b'"' => at = end_of_string(bytes, at),
-                b'{' => {
-                    depth += 1;
-                    at += 1;
-                }
-                _ => {
-                    depth -= 1;
-                    at += 1;
-                    if depth == 0 {
-                        self.at = at;
-                        return self.text.get(start..at).ok_or(wrong);
-                    }
-                }
-            }
-        }
-        Err(wrong)
+        self.at = end_of_container(bytes, start).ok_or(wrong.clone())?;
+        self.text.get(start..self.at).ok_or(wrong)
     }
 }

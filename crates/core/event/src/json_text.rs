@@ -1,6 +1,7 @@
 //! Writes text into a frame's line: as an escaped string, or as minified JSON.
 
 use crate::EventError;
+use crate::json_cursor::end_of_string;
 
 /// Appends `text` as a JSON string with its quotes.
 ///
@@ -62,6 +63,11 @@ pub(crate) fn escaped(text: &str) -> Vec<u8> {
     let mut out = Vec::with_capacity(text.len());
     push_escaped(text, &mut out);
     out
+}
+
+/// Whether valid JSON may have escape sequences that [`push_json_string`] does not write.
+pub(crate) fn may_have_optional_escapes(json: &[u8]) -> bool {
+    memchr::memchr_iter(b'\\', json).any(|at| matches!(json.get(at + 1), Some(b'u' | b'/')))
 }
 
 /// Valid JSON with only those escape sequences that [`push_json_string`] writes: `"\u00fc\/"` becomes `"ü/"`.
@@ -138,20 +144,6 @@ pub fn push_minified(json: &str, depth_max: usize, out: &mut Vec<u8>) -> Result<
     }
     out.extend_from_slice(&bytes[keep_from..]);
     Ok(())
-}
-
-/// The offset after the closing quote of the string that opens at `open`; the end of `bytes` if the
-/// string is not closed.
-pub(crate) fn end_of_string(bytes: &[u8], open: usize) -> usize {
-    let mut at = open + 1;
-    while let Some(found) = memchr::memchr2(b'"', b'\\', bytes.get(at..).unwrap_or_default()) {
-        at += found;
-        if bytes[at] == b'"' {
-            return at + 1;
-        }
-        at += 2;
-    }
-    bytes.len()
 }
 
 #[cfg(test)]

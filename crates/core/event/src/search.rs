@@ -12,7 +12,8 @@ use std::cell::OnceCell;
 use thiserror::Error;
 
 use crate::frame_view::EventView;
-use crate::json_text::{end_of_string, escaped, without_optional_escapes};
+use crate::json_cursor::end_of_string;
+use crate::json_text::{escaped, without_optional_escapes};
 use crate::summary::markers_of_word;
 
 /// How long a search may be. Also with escaped quotes, it fits into an expression.
