@@ -108,7 +108,7 @@ mod tests {
         ] {
             assert_eq!(time_of(text), "2026-11-22T00:00:00Z".parse().unwrap());
         }
-        for wrong in ["soon", "1x", "-1h", ""] {
+        for wrong in ["soon", "1x", "25:00", ""] {
             assert!(wrong.parse::<Start>().is_err(), "{wrong}");
         }
     }

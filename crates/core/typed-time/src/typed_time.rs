@@ -16,7 +16,7 @@ pub enum TypedTime {
     Exact(Timestamp),
     /// A date alone, which is midnight in UTC in every time zone. Scripts for released versions rely on that.
     UtcDate(Timestamp),
-    /// `2h`, `2h ago` or `now`.
+    /// `2h`, `2h ago`, `-2h` or `now`.
     Ago(Duration),
     /// `14:30`: the most recent time at which the clock showed this.
     TimeOfDay(Time),
@@ -79,7 +79,8 @@ impl FromStr for TypedTime {
         if let Ok(midnight) = format!("{text}T00:00:00Z").parse() {
             return Ok(TypedTime::UtcDate(midnight));
         }
-        if let Some(span) = parse_duration(text.strip_suffix(" ago").unwrap_or(text)) {
+        let span = text.strip_prefix('-').unwrap_or(text);
+        if let Some(span) = parse_duration(span.strip_suffix(" ago").unwrap_or(span)) {
             return Ok(TypedTime::Ago(span));
         }
         let text = text.to_ascii_lowercase();
