@@ -128,6 +128,10 @@ pub fn hint(cause: &(dyn Error + 'static)) -> Option<String> {
         ClientError::Answer { .. } | ClientError::NotAFrame { .. } => {
             Some(NOT_AN_AGENT.to_owned())
         }
+        ClientError::Unsupported { .. } => Some(
+            "upgrade that agent, and the servers behind it if it is a relay; `tidings status` shows its version"
+                .to_owned(),
+        ),
         ClientError::Gone { .. } => Some(
             "start at the oldest retained frame with --from beginning, or at the current state with --from snapshot"
                 .to_owned(),

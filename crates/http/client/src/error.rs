@@ -290,6 +290,22 @@ pub enum ClientError {
         /// ID of the agent's current timeline.
         timeline: String,
     },
+    /// The agent would ignore a part of the request, and give a wrong answer.
+    #[error("the agent at {address} does not support {feature}, because its version is too old")]
+    Unsupported {
+        /// The agent's address.
+        address: String,
+        /// What was requested.
+        feature: &'static str,
+    },
+    /// A count has more groups and steps than the client keeps in memory.
+    #[error(
+        "the groups of the count need more than {limit} bytes: group by fewer fields, use longer steps, or select fewer events"
+    )]
+    TooManyGroups {
+        /// Limit in bytes.
+        limit: usize,
+    },
     /// The request failed at several servers.
     #[error("no server responded successfully: {tried}")]
     NoServer {
