@@ -10,9 +10,8 @@ use parking_lot::Mutex;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use tidings_generator::Team;
 use tidings_interop::{Agent, AgentOptions, Response, request};
-
-use crate::fact::Team;
 
 pub const SERVERS: usize = 3;
 /// The number of the relay, after those of the servers.

@@ -9,10 +9,9 @@ use std::time::Duration;
 use anyhow::{Error, Result, ensure};
 use jiff::Timestamp;
 use parking_lot::{Mutex, RwLock};
+use tidings_generator::{DAY_SECONDS, Team};
 
 use crate::cluster::{Cluster, wait_for};
-use crate::fact::Team;
-use crate::generator::DAY_SECONDS;
 use crate::model::{Model, Received};
 use crate::query::Query;
 use crate::receiver::Receiver;

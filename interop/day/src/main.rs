@@ -12,13 +12,10 @@
 
 mod cluster;
 mod day;
-mod fact;
-mod generator;
 mod model;
 mod monitor;
 mod publisher;
 mod query;
-mod random;
 mod receiver;
 mod users;
 mod wire;
@@ -29,10 +26,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use clap::Parser;
+use tidings_generator::{Random, Team};
 
 use crate::day::Day;
-use crate::fact::Team;
-use crate::random::Random;
 
 /// Threads that use the cluster at the same time.
 const USERS: usize = 10;

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use anyhow::{Result, bail, ensure};
-
-use crate::fact::{Fact, Team};
+use tidings_generator::{Fact, Team};
 
 /// Index and digest of an event that a client received.
 pub type Received = (u64, u64);
@@ -111,9 +110,9 @@ pub fn compare(expected: &[Received], received: &[Received]) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use tidings_generator::{Generator, Random};
+
     use super::*;
-    use crate::generator::Generator;
-    use crate::random::Random;
 
     #[test]
     fn missing_repeated_and_changed_events_are_noticed() {
@@ -130,7 +129,7 @@ mod tests {
 
     #[test]
     fn two_transactions_cannot_have_one_index() {
-        let mut events = Generator::new(Team::Shop, 10, 1_000_000, Random::new(1));
+        let mut events = Generator::new(Team::Shop, 10, 1_000_000..1_000_010, Random::new(1));
         let facts = events.next().unwrap().facts;
         let mut model = Model::default();
         model.record(2, &facts).unwrap();

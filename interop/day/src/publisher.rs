@@ -7,12 +7,12 @@ use std::time::Instant;
 use anyhow::{Context, Result, bail};
 use serde::Deserialize;
 use serde_json::Value;
+use tidings_generator::{
+    DAY_SECONDS, Detail, Fact, Generator, Random, Team, Topic, Transaction, digest, job_name,
+};
 
 use crate::cluster::{AGENTS, name, wait_for};
 use crate::day::{Day, now};
-use crate::fact::{Detail, Fact, Team, Topic, digest, job_name};
-use crate::generator::{Generator, Transaction};
-use crate::random::Random;
 
 /// Transactions in one request.
 const LINES_MAX: usize = 600;
@@ -36,12 +36,11 @@ struct Publisher<'a> {
 }
 
 pub fn publish(day: &Day, team: Team, mut random: Random) -> Result<()> {
-    let of_a_team = day.events * 45 / 100;
-    let events = match team {
-        Team::Platform => day.events - 2 * of_a_team,
-        _ => of_a_team,
-    };
-    let mut generator = Generator::new(team, events, day.start, random.fork());
+    let (events, times) = (
+        team.share_of(day.events),
+        day.start..day.start + DAY_SECONDS,
+    );
+    let mut generator = Generator::new(team, events, times, random.fork());
     let mut publisher = Publisher {
         day,
         team,
@@ -125,7 +124,9 @@ impl Publisher<'_> {
         let fact = Fact {
             publisher: team,
             topic: Topic::Service,
+            kind: if exists { "EntryPut" } else { "EntryDeleted" },
             job: Some(job),
+            node: None,
             detail: Detail::None,
             time: now(),
             digest: digest("Service", namespace, &key, payload),

@@ -1,9 +1,7 @@
 //! What a user asks for, as parameters of a request and as a plain test of a fact.
 
+use tidings_generator::{Detail, Fact, JOBS, RARE_WORD, Random, Team, Topic, job_name};
 use url::form_urlencoded::Serializer;
-
-use crate::fact::{Detail, Fact, JOBS, RARE_WORD, Team, Topic, job_name};
-use crate::random::Random;
 
 /// Parameters that select events.
 #[derive(Clone, Debug)]

@@ -3,9 +3,9 @@
 use anyhow::{Result, ensure};
 use serde::Deserialize;
 use serde_json::value::RawValue;
+use tidings_generator::{Team, digest};
 
 use crate::cluster::Cluster;
-use crate::fact::{Team, digest};
 use crate::model::Received;
 
 /// Topics of the agents' own events, which the model does not know.

@@ -2,11 +2,10 @@
 
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
+use tidings_generator::{DAY_SECONDS, Random, rfc3339};
 
 use super::Visit;
-use crate::generator::{DAY_SECONDS, rfc3339};
 use crate::model::compare;
-use crate::random::Random;
 use crate::wire::{self, Frame};
 
 /// Pages that a user reads one after the other.

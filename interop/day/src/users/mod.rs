@@ -13,12 +13,11 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use tidings_generator::{Random, Team, Topic};
 
 use crate::cluster::{RELAY, SERVERS, name};
 use crate::day::Day;
-use crate::fact::{Team, Topic};
 use crate::query::Query;
-use crate::random::Random;
 
 /// Pause between the actions of a user.
 const PAUSE: Duration = Duration::from_millis(200);

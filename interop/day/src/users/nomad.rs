@@ -2,11 +2,10 @@
 
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
+use tidings_generator::{Random, job_name};
 
 use super::Visit;
-use crate::fact::job_name;
 use crate::query::Query;
-use crate::random::Random;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]

@@ -4,12 +4,10 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
+use tidings_generator::{DAY_SECONDS, Random, Team, Topic, rfc3339};
 
 use super::Visit;
 use crate::cluster::{SERVERS, wait_for};
-use crate::fact::{Team, Topic};
-use crate::generator::{DAY_SECONDS, rfc3339};
-use crate::random::Random;
 
 const STEPS: usize = 20;
 /// Requests until a step is exact. With each, the server reads the times of more events.

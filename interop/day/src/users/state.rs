@@ -3,13 +3,12 @@
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
 use serde_json::value::RawValue;
+use tidings_generator::{Random, digest, job_name};
 use url::form_urlencoded::byte_serialize;
 
 use super::Visit;
-use crate::fact::{digest, job_name};
 use crate::model::compare;
 use crate::query::Query;
-use crate::random::Random;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]

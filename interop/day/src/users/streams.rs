@@ -4,15 +4,14 @@ use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
+use tidings_generator::{Random, Team, Topic};
 
 use super::Visit;
 use super::connection::{Connection, Transport};
 use crate::cluster::{RELAY, WAIT_MAX};
 use crate::day::Day;
-use crate::fact::{Team, Topic};
 use crate::model::{Received, compare};
 use crate::query::{Condition, Query};
-use crate::random::Random;
 use crate::wire::{self, Event, Frame};
 
 /// Frames that a reader wants before it leaves.

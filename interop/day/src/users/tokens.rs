@@ -4,12 +4,11 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, ensure};
+use tidings_generator::{Random, Team};
 
 use super::Visit;
 use super::connection::{Connection, Transport};
 use crate::cluster::{policy_of, wait_for};
-use crate::fact::Team;
-use crate::random::Random;
 
 /// The promised second, and as long again because the processors are saturated.
 const REVOKED_WITHIN: Duration = Duration::from_secs(2);

@@ -5,12 +5,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use anyhow::{Result, ensure};
 use serde_json::json;
+use tidings_generator::Random;
 
 use super::Visit;
 use crate::cluster::wait_for;
 use crate::model::compare;
 use crate::query::Condition;
-use crate::random::Random;
 use crate::wire::Event;
 
 /// Frames before the newest one at which a webhook starts.

@@ -4,12 +4,14 @@
 //! once. A few jobs have most of the events.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use jiff::Timestamp;
 
-use crate::fact::{Detail, Fact, JOBS, RARE_WORD, Team, Topic, digest, job_name};
+use crate::fact::{Detail, Fact, JOBS, RARE_WORD, Team, Topic, digest, job_name, node_name};
 use crate::random::Random;
 
+/// The length of a day.
 pub const DAY_SECONDS: u32 = 86_400;
 /// Stories that are under way at once.
 const STORIES: usize = 40;
@@ -27,13 +29,16 @@ struct Draft {
     kind: &'static str,
     key: String,
     job: Option<u16>,
+    node: Option<u16>,
     detail: Detail,
     payload: String,
 }
 
 /// One line of a request, and the facts of its events.
 pub struct Transaction {
+    /// JSON, with a newline.
     pub line: String,
+    /// One for each event.
     pub facts: Vec<Fact>,
 }
 
@@ -41,8 +46,8 @@ pub struct Transaction {
 pub struct Generator {
     team: Team,
     random: Random,
-    /// Seconds since 1970 at which the day begins.
-    start: u32,
+    /// Seconds since 1970.
+    times: Range<u32>,
     events: u64,
     generated: u64,
     versions: Vec<u16>,
@@ -50,12 +55,12 @@ pub struct Generator {
 }
 
 impl Generator {
-    /// Spreads `events` events over the day that begins at `start`.
-    pub fn new(team: Team, events: u64, start: u32, random: Random) -> Generator {
+    /// Spreads `events` events over these seconds since 1970.
+    pub fn new(team: Team, events: u64, times: Range<u32>, random: Random) -> Generator {
         Generator {
             team,
             random,
-            start,
+            times,
             events,
             generated: 0,
             versions: vec![0; JOBS],
@@ -71,7 +76,8 @@ impl Generator {
                 None => self.stories[story] = self.story().into(),
             }
         };
-        let mut time = self.start + (self.generated * u64::from(DAY_SECONDS) / self.events) as u32;
+        let passed = self.generated * self.times.len() as u64 / self.events;
+        let mut time = self.times.start + passed as u32;
         if self.random.below(LATE_EVENTS) == 0 {
             time -= self.random.below(3_600) as u32;
         }
@@ -81,13 +87,16 @@ impl Generator {
             kind,
             key,
             job,
+            node,
             detail,
             payload,
         } = draft;
         let mut fact = Fact {
             publisher: self.team,
             topic,
+            kind,
             job,
+            node,
             detail,
             time,
             digest: 0,
@@ -124,6 +133,7 @@ impl Generator {
             kind,
             key: key.to_owned(),
             job: Some(job),
+            node: None,
             detail,
             payload,
         };
@@ -183,8 +193,9 @@ impl Generator {
         let (id, node_id, node) = (
             self.random.uuid(),
             self.random.uuid(),
-            self.random.below(NODES),
+            self.random.below(NODES) as u16,
         );
+        let node_name = node_name(node);
         let (name, namespace, score) = (
             job_name(job),
             self.team.namespace(),
@@ -220,9 +231,10 @@ impl Generator {
                 kind: "AllocationUpdated",
                 key: id.clone(),
                 job: Some(job),
+                node: Some(node),
                 detail,
                 payload: format!(
-                    r#"{{"Allocation":{{"ClientStatus":"{status}","DeploymentID":"{deployment}","DesiredStatus":"run","EvalID":"{evaluation}","ID":"{id}","JobID":"{name}","Metrics":{{"AllocationTime":{score},"ClassExhausted":null,"CoalescedFailures":0,"NodesAvailable":{{"dc1":166}},"NodesEvaluated":9,"NodesExhausted":0,"ScoreMetaData":[{{"NodeID":"{node_id}","NormScore":0.{score},"Scores":{{"binpack":0.{score},"job-anti-affinity":0,"node-affinity":0}}}}]}},"Name":"{name}.app[{number}]","Namespace":"{namespace}","NodeID":"{node_id}","NodeName":"node-{node:03}","Resources":{{"CPU":500,"Cores":0,"Devices":null,"DiskMB":300,"MemoryMB":256,"Networks":null}},"TaskGroup":"app","TaskStates":{{"server":{{"Events":[{task_events}],"Restarts":0}}}}}}}}"#
+                    r#"{{"Allocation":{{"ClientStatus":"{status}","DeploymentID":"{deployment}","DesiredStatus":"run","EvalID":"{evaluation}","ID":"{id}","JobID":"{name}","Metrics":{{"AllocationTime":{score},"ClassExhausted":null,"CoalescedFailures":0,"NodesAvailable":{{"dc1":166}},"NodesEvaluated":9,"NodesExhausted":0,"ScoreMetaData":[{{"NodeID":"{node_id}","NormScore":0.{score},"Scores":{{"binpack":0.{score},"job-anti-affinity":0,"node-affinity":0}}}}]}},"Name":"{name}.app[{number}]","Namespace":"{namespace}","NodeID":"{node_id}","NodeName":"{node_name}","Resources":{{"CPU":500,"Cores":0,"Devices":null,"DiskMB":300,"MemoryMB":256,"Networks":null}},"TaskGroup":"app","TaskStates":{{"server":{{"Events":[{task_events}],"Restarts":0}}}}}}}}"#
                 ),
             }
         };
@@ -240,6 +252,7 @@ impl Generator {
             kind,
             key: "HighLatency".to_owned(),
             job: Some(job),
+            node: None,
             detail,
             payload: format!(
                 r#"{{"Labels":{{"job":"{name}","severity":"warning"}},"Summary":"{summary} – für {name}","Value":{value}}}"#
@@ -249,22 +262,26 @@ impl Generator {
     }
 
     fn node_outage(&mut self) -> Vec<Draft> {
-        let (id, node) = (self.random.uuid(), self.random.below(NODES));
-        let node_is = |status| Draft {
+        let (id, node) = (self.random.uuid(), self.random.below(NODES) as u16);
+        let node_name = node_name(node);
+        let node_is = |(status, detail)| Draft {
             topic: Topic::Node,
             kind: "NodeRegistration",
             key: id.clone(),
             job: None,
-            detail: Detail::None,
+            node: Some(node),
+            detail,
             payload: format!(
-                r#"{{"Node":{{"Attributes":{{"cpu.arch":"amd64","cpu.numcores":"32","driver.docker":"1","kernel.name":"linux","memory.totalbytes":"135276502016","os.name":"debian","unique.hostname":"node-{node:03}"}},"Datacenter":"dc1","Drain":false,"ID":"{id}","Name":"node-{node:03}","SchedulingEligibility":"eligible","Status":"{status}"}}}}"#
+                r#"{{"Node":{{"Attributes":{{"cpu.arch":"amd64","cpu.numcores":"32","driver.docker":"1","kernel.name":"linux","memory.totalbytes":"135276502016","os.name":"debian","unique.hostname":"{node_name}"}},"Datacenter":"dc1","Drain":false,"ID":"{id}","Name":"{node_name}","SchedulingEligibility":"eligible","Status":"{status}"}}}}"#
             ),
         };
-        ["down", "ready"].map(node_is).into()
+        [("down", Detail::NodeDown), ("ready", Detail::None)]
+            .map(node_is)
+            .into()
     }
 
     fn brick_connection(&mut self) -> Vec<Draft> {
-        let (client, server, start) = (self.random.uuid(), self.random.uuid(), self.start);
+        let (client, server, start) = (self.random.uuid(), self.random.uuid(), self.times.start);
         let brick = format!("/data/bricks/gv{}", self.random.below(20));
         // The numbers are those of GlusterFS for these two events.
         let event = |(kind, number)| Draft {
@@ -272,6 +289,7 @@ impl Generator {
             kind,
             key: brick.clone(),
             job: None,
+            node: None,
             detail: Detail::None,
             payload: format!(
                 r#"{{"Attributes":{{"brick_path":"{brick}","client_uid":"{client}"}},"Number":{number},"SentAt":{start},"NodeId":"{server}","Body":"client_uid={client};brick_path={brick}"}}"#

@@ -9,6 +9,7 @@ pub struct Random {
 }
 
 impl Random {
+    /// The same seed gives the same numbers.
     pub fn new(seed: u64) -> Random {
         Random { seed, counter: 0 }
     }
@@ -18,6 +19,7 @@ impl Random {
         Random::new(self.bits())
     }
 
+    /// 64 random bits.
     pub fn bits(&mut self) -> u64 {
         self.counter += 1;
         xxh3_64_with_seed(&self.counter.to_le_bytes(), self.seed)
@@ -34,14 +36,17 @@ impl Random {
         ((limit + 1) as f64).powf(fraction) as usize - 1
     }
 
+    /// True with this probability.
     pub fn percent(&mut self, probability: usize) -> bool {
         self.below(100) < probability
     }
 
+    /// One of the choices.
     pub fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
         choices[self.below(choices.len())]
     }
 
+    /// A text in the form of a UUID.
     pub fn uuid(&mut self) -> String {
         let hex = format!("{:016x}{:016x}", self.bits(), self.bits());
         let parts = [0..8, 8..12, 12..16, 16..20, 20..32];

@@ -16,15 +16,22 @@ pub enum Team {
     Platform,
 }
 
+/// The topic of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Topic {
+    /// Alerts of a monitoring system.
     Alert,
+    /// Nomad's allocations.
     Allocation,
     /// Connections to GlusterFS bricks.
     Client,
+    /// Nomad's deployments.
     Deployment,
+    /// Nomad's evaluations.
     Evaluation,
+    /// Nomad's jobs.
     Job,
+    /// Nomad's nodes.
     Node,
     /// Entries of the state.
     Service,
@@ -33,10 +40,15 @@ pub enum Topic {
 /// What searches and filters look for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Detail {
+    /// Nothing special.
     #[default]
     None,
+    /// An allocation that failed with "OOM Killed".
     OutOfMemory,
+    /// An allocation that failed with "connection refused".
     ConnectionRefused,
+    /// A node whose status is `down`.
+    NodeDown,
     /// An alert with [`RARE_WORD`].
     RareWord,
     /// The version of a job.
@@ -46,12 +58,20 @@ pub enum Detail {
 /// Occurs in about one of 20,000 events.
 pub const RARE_WORD: &str = "wombat";
 
+/// What an event is about.
 #[derive(Clone, Copy, Debug)]
 pub struct Fact {
+    /// The team whose token publishes the event.
     pub publisher: Team,
+    /// Its `Topic`.
     pub topic: Topic,
+    /// Its `Type`.
+    pub kind: &'static str,
     /// The job that the key or a filter key names.
     pub job: Option<u16>,
+    /// The node that the payload names.
+    pub node: Option<u16>,
+    /// What searches and filters look for.
     pub detail: Detail,
     /// Seconds since 1970.
     pub time: u32,
@@ -60,6 +80,7 @@ pub struct Fact {
 }
 
 impl Team {
+    /// Every team.
     pub const ALL: [Team; 3] = [Team::Shop, Team::Data, Team::Platform];
 
     /// The namespace of its jobs and entries.
@@ -71,6 +92,16 @@ impl Team {
         }
     }
 
+    /// Its share of a cluster's events.
+    pub fn share_of(self, events: u64) -> u64 {
+        let of_a_team = events * 45 / 100;
+        match self {
+            Team::Platform => events - 2 * of_a_team,
+            _ => of_a_team,
+        }
+    }
+
+    /// Whether its policy permits reading this event.
     pub fn may_read(self, fact: &Fact) -> bool {
         self == Team::Platform
             || self == fact.publisher
@@ -79,6 +110,7 @@ impl Team {
 }
 
 impl Topic {
+    /// Every topic.
     pub const ALL: [Topic; 8] = [
         Topic::Alert,
         Topic::Allocation,
@@ -90,12 +122,14 @@ impl Topic {
         Topic::Service,
     ];
 
+    /// The value of `Topic`.
     pub fn name(self) -> String {
         format!("{self:?}")
     }
 }
 
 impl Fact {
+    /// The value of `Namespace`.
     pub fn namespace(&self) -> &'static str {
         match self.topic {
             Topic::Node => "",
@@ -108,6 +142,11 @@ impl Fact {
 pub fn job_name(job: u16) -> String {
     const ROLES: [&str; 5] = ["api", "worker", "cache", "cron", "gateway"];
     format!("{}-j{job:04}", ROLES[usize::from(job) % ROLES.len()])
+}
+
+/// No name is a part of another one.
+pub fn node_name(node: u16) -> String {
+    format!("node-{node:03}")
 }
 
 /// Identifies the content of an event.
