@@ -82,7 +82,16 @@ pub fn launch(
     folder: &Path,
     arguments: &[OsString],
 ) -> Result<(Server, ListenAddresses)> {
-    let data = folder.join("data");
+    launch_with_data(program, folder, &folder.join("data"), arguments)
+}
+
+/// Like [`launch`], with a data directory that can be outside `folder`, and then outlasts the agent.
+pub fn launch_with_data(
+    program: &Path,
+    folder: &Path,
+    data: &Path,
+    arguments: &[OsString],
+) -> Result<(Server, ListenAddresses)> {
     let mut all: Vec<OsString> = vec![
         "agent".into(),
         "--gossip".into(),
@@ -90,7 +99,7 @@ pub fn launch(
         "--http".into(),
         "127.0.0.1:0".into(),
         "--data-dir".into(),
-        data.clone().into(),
+        data.into(),
     ];
     all.extend_from_slice(arguments);
     let file = data.join("listening.json");
@@ -171,7 +180,11 @@ pub fn get(address: SocketAddr, path: &str) -> Result<Value> {
 /// The agent does not answer, or not with status 200.
 pub fn request(address: SocketAddr, method: &str, path: &str, body: &str) -> Result<Value> {
     Ok(serde_json::from_str(&request_text(
-        address, method, path, body,
+        address,
+        method,
+        path,
+        body,
+        ANSWER_LIMIT,
     )?)?)
 }
 
@@ -181,12 +194,23 @@ pub fn request(address: SocketAddr, method: &str, path: &str, body: &str) -> Res
 ///
 /// As [`get`].
 pub fn get_text(address: SocketAddr, path: &str) -> Result<String> {
-    request_text(address, "GET", path, "")
+    get_text_within(address, path, ANSWER_LIMIT)
 }
 
-fn request_text(address: SocketAddr, method: &str, path: &str, body: &str) -> Result<String> {
+/// Like [`get_text`], for a request that can take long.
+pub fn get_text_within(address: SocketAddr, path: &str, limit: Duration) -> Result<String> {
+    request_text(address, "GET", path, "", limit)
+}
+
+fn request_text(
+    address: SocketAddr,
+    method: &str,
+    path: &str,
+    body: &str,
+    limit: Duration,
+) -> Result<String> {
     let mut socket = TcpStream::connect(address)?;
-    socket.set_read_timeout(Some(ANSWER_LIMIT))?;
+    socket.set_read_timeout(Some(limit))?;
     // HTTP/1.0, so that the agent does not send the body in chunks.
     write!(
         socket,

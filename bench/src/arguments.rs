@@ -11,6 +11,7 @@ use crate::deployment::{CLUSTER_SERVERS, Deployment};
 use crate::gluster;
 use crate::gossip;
 use crate::growth;
+use crate::history;
 use crate::report::Output;
 use crate::run_options::RunOptions;
 use crate::system::System;
@@ -93,6 +94,8 @@ pub enum Command {
     Gluster(gluster::Options),
     /// Measure a large state, thousands of webhooks and event types, and publishing while a snapshot is saved
     Growth(growth::Options),
+    /// Compare questions about the history with ClickHouse and DuckDB: keys, payload fields, words, counts
+    History(history::Options),
     /// Run the bare broadcaster
     #[command(hide = true)]
     Bare {

@@ -9,7 +9,7 @@
 //!              └───────────► results ─► targets, report
 //! ```
 //!
-//! `delivery`, `gossip`, `gluster` and `growth` are subcommands with measurements and reports of their own.
+//! `delivery`, `gossip`, `gluster`, `growth` and `history` are subcommands with measurements and reports of their own.
 
 mod agent;
 mod arguments;
@@ -23,6 +23,7 @@ mod event_loop;
 mod gluster;
 mod gossip;
 mod growth;
+mod history;
 mod machine;
 mod measurement;
 mod median;
@@ -91,6 +92,7 @@ fn run() -> Result<ExitCode> {
         Some(Command::Delivery(options)) => delivery::run(options),
         Some(Command::Gluster(options)) => gluster::run(options),
         Some(Command::Growth(options)) => growth::run(options),
+        Some(Command::History(options)) => history::run(options),
         None => compare(&arguments.options, Deployment::Single, None),
     }
 }

@@ -29,7 +29,7 @@ const TEST_STEP_LIMIT: Duration = Duration::from_secs(30 * 60);
 /// How long one test program may take. The longest needs four minutes.
 const TEST_PROGRAM_LIMIT: Duration = Duration::from_secs(15 * 60);
 /// The comparisons, each as short as it can be: that they work, not what they say.
-const BENCH_SMOKES: [(&str, &str); 5] = [
+const BENCH_SMOKES: [(&str, &str); 6] = [
     ("bench, smoke", "--peers tidings"),
     (
         "bench of clusters, smoke",
@@ -38,6 +38,7 @@ const BENCH_SMOKES: [(&str, &str); 5] = [
     ("bench of pools, smoke", "gossip --members 4 --only event"),
     ("bench beside glustereventsd, smoke", "gluster"),
     ("bench of delivery, smoke", "delivery"),
+    ("bench of the history, smoke", "history"),
 ];
 /// Seconds for each target of `cargo xtask fuzz` when no number is given.
 const FUZZ_SECONDS: u32 = 60;

@@ -36,6 +36,9 @@ const VICTORIA_LOGS: &str = "github.com/VictoriaMetrics/VictoriaLogs/app/victori
 /// The current engine of ClickHouse, as a library for Python.
 const CHDB: &str = "chdb-core==26.9.0";
 
+/// DuckDB, as a library for Python.
+const DUCKDB: &str = "duckdb==2.0.1";
+
 /// The conda-forge packages of a real Nomad: a recent one, and the oldest.
 const NOMAD: &str = "nomad=1.11.3";
 const OLDEST_NOMAD: &str = "nomad=1.3.14";
@@ -81,7 +84,7 @@ impl Tools {
         tools.add(
             "chdb",
             "sudo apt-get install python3 python3-venv",
-            install_chdb(workspace, &python),
+            python_package(workspace, &python, "interop/chdb", CHDB),
         );
         tools.add(
             "clickhouse",
@@ -270,14 +273,30 @@ fn find_python() -> Result<PathBuf> {
     Ok(python)
 }
 
-/// A folder for `PYTHONPATH` with chDB. Queries need none of its dependencies, which are large.
-fn install_chdb(workspace: &Workspace, python: &Path) -> Result<PathBuf> {
-    let folder = workspace.target("interop/chdb");
+/// A Python, and the folders for its `PYTHONPATH` with chDB and DuckDB.
+pub fn query_engines(workspace: &Workspace) -> Result<(PathBuf, [PathBuf; 2])> {
+    let python = python_with_clients(workspace)?;
+    let folders = [
+        python_package(workspace, &python, "interop/chdb", CHDB)?,
+        python_package(workspace, &python, "interop/duckdb", DUCKDB)?,
+    ];
+    Ok((python, folders))
+}
+
+/// A folder for `PYTHONPATH` with one package. Its dependencies are left out: those of chDB are large, and queries need
+/// none of them.
+fn python_package(
+    workspace: &Workspace,
+    python: &Path,
+    folder: &str,
+    package: &str,
+) -> Result<PathBuf> {
+    let folder = workspace.target(folder);
     let stamp = folder.join("installed.txt");
-    if std::fs::read_to_string(&stamp).is_ok_and(|installed| installed == CHDB) {
+    if std::fs::read_to_string(&stamp).is_ok_and(|installed| installed == package) {
         return Ok(folder);
     }
-    println!("installing {CHDB} into {}", folder.display());
+    eprintln!("installing {package} into {}", folder.display());
     run(Command::new(python)
         .args([
             "-m",
@@ -290,9 +309,11 @@ fn install_chdb(workspace: &Workspace, python: &Path) -> Result<PathBuf> {
             "--target",
         ])
         .arg(&folder)
-        .arg(CHDB))
-    .context("cannot install chDB from PyPI; PIP_INDEX_URL can name a mirror")?;
-    std::fs::write(&stamp, CHDB).with_context(|| format!("cannot write {}", stamp.display()))?;
+        .arg(package))
+    .with_context(|| {
+        format!("cannot install {package} from PyPI; PIP_INDEX_URL can name a mirror")
+    })?;
+    std::fs::write(&stamp, package).with_context(|| format!("cannot write {}", stamp.display()))?;
     Ok(folder)
 }
 

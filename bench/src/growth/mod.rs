@@ -2,7 +2,7 @@
 //! single operations cost among many entries, webhooks, event types and tokens.
 
 mod large_agent;
-mod publishing;
+pub mod publishing;
 mod registrations;
 mod requests;
 mod sizes;

@@ -1,8 +1,8 @@
 //! Profile-guided optimization.
 //!
-//! A first program counts how often each part of it runs while it serves publishers, subscribers and webhooks. With
-//! these counts, the compiler puts together what runs together: publishing an event touches code of many libraries, and
-//! most of its time goes into loading that code.
+//! A first program counts how often each part of it runs while it serves publishers, subscribers, webhooks and
+//! questions about the history. With these counts, the compiler puts together what runs together: publishing an event
+//! touches code of many libraries, and most of its time goes into loading that code.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -16,12 +16,13 @@ use crate::workspace::Workspace;
 
 /// The benchmarks that the first program runs: arguments of `tidings-bench`.
 /// The compiler optimizes code that none of them runs for size instead of speed.
-const WORKLOADS: [&str; 5] = [
+const WORKLOADS: [&str; 6] = [
     "--only publish,fanout,latency,replay,filtered --peers tidings --rounds 1 --seconds 5",
     "cluster --only publish --peers tidings --rounds 1 --seconds 3",
     "delivery --only rate,batches --quick",
     "gluster --alone --only burst,emit --rounds 3",
     "growth --kinds entries --quick",
+    "history --alone --only questions --events 100000 --rounds 1",
 ];
 
 /// Records a profile of the program, and returns its file. The name of the file depends on its content.

@@ -1,0 +1,210 @@
+//! An agent that has all events, and their indexes.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, anyhow, ensure};
+use serde::{Deserialize, Serialize};
+
+use super::asking::Frames;
+use super::events::Events;
+use super::questions::Request;
+use super::survey::{Subjects, Survey};
+use super::timing::{Effort, Timed};
+use crate::agent::{self, AgentStatus};
+use crate::delivery::requests::publish;
+use crate::process::Server;
+
+const CONFIG: &str = "[retention]\nage = \"off\"\nbytes = \"off\"\n";
+/// A quick run has several segments too.
+const QUICK_CONFIG: &str = "[store]\nsegment_bytes = \"4MiB\"\n";
+/// Size of one request while loading.
+const REQUEST_BYTES: usize = 8 << 20;
+/// The agent leaves less than this without an index.
+const UNINDEXED_BYTES_MAX: f64 = (2 << 20) as f64;
+/// How long the indexing may make no progress, and other background work may take.
+const STALL_LIMIT: Duration = Duration::from_secs(120);
+const POLL_PAUSE: Duration = Duration::from_millis(200);
+
+/// What a folder contains. Its file `loaded.json` is written when all events are stored.
+#[derive(Deserialize, Serialize)]
+pub struct Contents {
+    pub subjects: Subjects,
+    /// The last frame that the questions are about.
+    pub newest_index: u64,
+    pub history_bytes: u64,
+}
+
+/// Starts agents.
+#[derive(Clone, Copy)]
+pub struct Launcher<'a> {
+    pub program: &'a Path,
+    /// For the agent's configuration and log.
+    pub scratch: &'a Path,
+    pub is_quick: bool,
+}
+
+pub struct LoadedAgent {
+    pub server: Server,
+    pub address: SocketAddr,
+    pub contents: Contents,
+}
+
+impl Launcher<'_> {
+    /// Starts an agent with its data in `folder`. Publishes the events, unless an earlier run has done that.
+    pub fn start(self, folder: &Path, events: &Events) -> Result<LoadedAgent> {
+        let note = folder.join("loaded.json");
+        let loaded = fs::read(&note).ok();
+        if loaded.is_none() && folder.join("data").exists() {
+            // An earlier run was interrupted while it published.
+            fs::remove_dir_all(folder.join("data"))?;
+        }
+        let (server, address) = self.launch(&folder.join("data"))?;
+        let contents = match loaded {
+            Some(text) => {
+                serde_json::from_slice(&text).with_context(|| format!("read {}", note.display()))?
+            }
+            None => {
+                let contents = load(address, events)?;
+                fs::write(&note, serde_json::to_vec(&contents)?)?;
+                contents
+            }
+        };
+        Ok(LoadedAgent {
+            server,
+            address,
+            contents,
+        })
+    }
+
+    fn launch(self, data: &Path) -> Result<(Server, SocketAddr)> {
+        fs::create_dir_all(self.scratch)?;
+        let config = self.scratch.join("tidings.toml");
+        fs::write(
+            &config,
+            [CONFIG, if self.is_quick { QUICK_CONFIG } else { "" }].concat(),
+        )?;
+        let arguments = ["--dev".into(), "--config".into(), config.into()];
+        let (mut server, listening) =
+            agent::launch_with_data(self.program, self.scratch, data, &arguments)?;
+        server.await_ready(|| agent::get(listening.http, "/v1/health/ready").ok())?;
+        Ok((server, listening.http))
+    }
+}
+
+/// Publishes the events in their order. Another thread prepares the next request meanwhile.
+fn load(address: SocketAddr, events: &Events) -> Result<Contents> {
+    eprintln!("  publishing the events");
+    let lines = events.lines()?;
+    let (requests, prepared) = mpsc::sync_channel(2);
+    let reader = std::thread::spawn(move || -> Result<Subjects> {
+        let (mut survey, mut request) = (Survey::default(), String::new());
+        for line in lines {
+            let line = line.context("read the events")?;
+            survey.add(&line);
+            request.push_str(&line);
+            if request.len() >= REQUEST_BYTES {
+                requests.send(std::mem::take(&mut request))?;
+            }
+        }
+        requests.send(request)?;
+        survey.subjects()
+    });
+    for request in prepared.into_iter().filter(|request| !request.is_empty()) {
+        publish(address, &request)?;
+    }
+    let subjects = reader
+        .join()
+        .map_err(|_| anyhow!("the thread that reads the events panicked"))??;
+    let status = AgentStatus::fetch(address)?;
+    Ok(Contents {
+        subjects,
+        newest_index: status.newest_index,
+        history_bytes: status.history_bytes,
+    })
+}
+
+impl LoadedAgent {
+    /// Waits until the agent has built the indexes, and returns their size in bytes.
+    pub fn await_indexes(&self) -> Result<f64> {
+        let (mut unindexed_before, mut changed) = (f64::NAN, Instant::now());
+        loop {
+            let metrics = agent::get_text(self.address, "/v1/metrics")?;
+            let metric = |name: &str| {
+                let value = metrics
+                    .lines()
+                    .find_map(|line| line.strip_prefix(name)?.trim().parse::<f64>().ok());
+                value.with_context(|| {
+                    format!("the agent has no metric {name}: is the program too old?")
+                })
+            };
+            let unindexed = metric("tidings_history_unindexed_bytes")?;
+            let index_bytes = metric("tidings_history_index_bytes")?;
+            // Both are 0 before the agent has looked at its history.
+            if unindexed < UNINDEXED_BYTES_MAX && index_bytes > 0.0 {
+                return Ok(index_bytes);
+            }
+            if unindexed != unindexed_before {
+                (unindexed_before, changed) = (unindexed, Instant::now());
+            }
+            ensure!(
+                changed.elapsed() < STALL_LIMIT,
+                "the indexing has stalled: {unindexed} bytes of history have no index, and the indexes have {index_bytes} bytes"
+            );
+            std::thread::sleep(POLL_PAUSE);
+        }
+    }
+
+    /// Waits until the agent has finished its background work, such as the digests of the history.
+    pub fn await_idle(&self) -> Result<()> {
+        let started = Instant::now();
+        loop {
+            let before = self.server.cpu_time()?;
+            std::thread::sleep(POLL_PAUSE);
+            if self.server.cpu_time()? - before < POLL_PAUSE / 10 {
+                return Ok(());
+            }
+            ensure!(
+                started.elapsed() < STALL_LIMIT,
+                "the agent is busy without any request"
+            );
+        }
+    }
+
+    /// The loaded frames, without those that a measurement of publishing has added.
+    pub fn frames(&self) -> Result<Frames> {
+        let loaded = self.contents.newest_index;
+        let has_more = AgentStatus::fetch(self.address)?.newest_index > loaded;
+        Ok(Frames {
+            address: self.address,
+            end: has_more.then_some(loaded + 1),
+        })
+    }
+
+    /// Measures the CPU time of the whole process, which includes threads that have ended. The kernel reports it in
+    /// steps of 10 ms, so a round repeats a fast question many times.
+    pub fn measure(&self, request: &Request, effort: Effort) -> Result<Timed> {
+        let frames = self.frames()?;
+        let rows = frames.ask(request)?;
+        let round = |_| {
+            let started = self.server.cpu_time()?;
+            let mut answers = 0.0;
+            loop {
+                ensure!(
+                    frames.ask(request)? == rows,
+                    "a repeated question got another answer"
+                );
+                answers += 1.0;
+                let used = self.server.cpu_time()? - started;
+                if used >= effort.cpu_time_min {
+                    return Ok(used.as_secs_f64() * 1e3 / answers);
+                }
+            }
+        };
+        let cpu_ms = (0..effort.rounds).map(round).collect::<Result<_>>()?;
+        Ok(Timed { rows, cpu_ms })
+    }
+}
