@@ -1,3 +1,4 @@
+use std::borrow::Cow;
 use std::fmt::Debug;
 use std::sync::Arc;
 
@@ -8,6 +9,8 @@ use crate::digest::{DigestFilter, RouteKey};
 use crate::expression::Expression;
 use crate::frame_view::{EventView, FrameError, FrameWalk};
 use crate::namespace_set::NamespaceSet;
+use crate::severity::Severity;
+use crate::summary::{CurrentRules, Rules};
 use crate::topic_set::TopicSet;
 
 /// Decides which events a subscriber may see.
@@ -16,13 +19,18 @@ pub trait Visibility: Debug + Send + Sync {
     fn shows(&self, event: &EventView<'_>) -> bool;
 }
 
-/// The filter of a subscriber: topics and keys, namespaces, and an expression. An event must match all
-/// three, and the subscriber must be permitted to see it.
+/// The filter of a subscriber: topics and keys, namespaces, a severity, and an expression. An event must match
+/// all of them, and the subscriber must be permitted to see it.
 #[derive(Clone, Debug)]
 pub struct Filter {
     topics: TopicSet,
     namespaces: NamespaceSet,
     expression: Option<Expression>,
+    /// The lowest severity that matches.
+    severity: Severity,
+    rules: Rules,
+    /// Replaces `rules` if it is set.
+    current_rules: Option<Arc<dyn CurrentRules>>,
     /// `None` permits every event.
     visibility: Option<Arc<dyn Visibility>>,
 }
@@ -54,8 +62,58 @@ impl Filter {
             topics,
             namespaces,
             expression,
+            severity: Severity::Info,
+            rules: Rules::default(),
+            current_rules: None,
             visibility: None,
         }
+    }
+
+    /// The same filter, but only for events of this severity or a higher one.
+    pub fn at_least(self, severity: Severity) -> Filter {
+        Filter { severity, ..self }
+    }
+
+    /// The lowest severity that matches.
+    pub fn severity(&self) -> Severity {
+        self.severity
+    }
+
+    /// The same filter with these rules for severities and sentences, instead of the built-in ones.
+    pub fn with_rules(self, rules: Rules) -> Filter {
+        Filter {
+            rules,
+            current_rules: None,
+            ..self
+        }
+    }
+
+    /// The same filter for a reader that does not end: each frame is checked with the rules that apply when it is read.
+    pub fn with_current_rules(self, rules: Arc<dyn CurrentRules>) -> Filter {
+        Filter {
+            rules: rules.current(),
+            current_rules: Some(rules),
+            ..self
+        }
+    }
+
+    /// The rules that the filter was made with.
+    pub fn rules(&self) -> &Rules {
+        &self.rules
+    }
+
+    /// The rules that apply now. They differ from [`rules`](Filter::rules) only after
+    /// [`with_current_rules`](Filter::with_current_rules).
+    pub fn rules_now(&self) -> Cow<'_, Rules> {
+        match &self.current_rules {
+            Some(rules) => Cow::Owned(rules.current()),
+            None => Cow::Borrowed(&self.rules),
+        }
+    }
+
+    /// Whether topic, keys and namespace of an event are not enough to decide.
+    pub fn reads_content(&self) -> bool {
+        self.expression.is_some() || self.severity > Severity::Info
     }
 
     /// The same filter for a subscriber who may see only some events.
@@ -86,10 +144,13 @@ impl Filter {
                 .visibility
                 .as_ref()
                 .is_none_or(|visibility| visibility.shows(event))
-            && self
-                .expression
-                .as_ref()
-                .is_none_or(|expression| expression.matches(event))
+            && (!self.reads_content() || self.matches_content(event, &self.rules_now()))
+    }
+
+    fn matches_content(&self, event: &EventView<'_>, rules: &Rules) -> bool {
+        let expression = self.expression.as_ref();
+        (self.severity == Severity::Info || rules.severity(event) >= self.severity)
+            && expression.is_none_or(|expression| expression.matches(event))
     }
 
     /// Whether the filter matches every event in these topics and namespaces (both escaped), so that
@@ -99,7 +160,7 @@ impl Filter {
         topics: impl IntoIterator<Item = &'a [u8]>,
         namespaces: impl IntoIterator<Item = &'a [u8]>,
     ) -> bool {
-        self.expression.is_none()
+        !self.reads_content()
             && self.visibility.is_none()
             && (self.topics.is_everything()
                 || topics
@@ -112,7 +173,7 @@ impl Filter {
 
     /// Whether the filter matches every possible event.
     pub fn is_everything(&self) -> bool {
-        self.expression.is_none()
+        !self.reads_content()
             && self.visibility.is_none()
             && self.topics.is_everything()
             && self.namespaces == NamespaceSet::All

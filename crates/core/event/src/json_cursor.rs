@@ -77,6 +77,12 @@ impl<'a> JsonCursor<'a> {
         self.json.get(start..self.at).unwrap_or_default()
     }
 
+    /// The text from the position on.
+    #[inline]
+    pub(crate) fn rest(&self) -> &'a str {
+        self.json.get(self.at..).unwrap_or_default()
+    }
+
     /// The next byte that is not white space.
     #[inline]
     fn peek(&mut self) -> Option<u8> {

@@ -31,6 +31,7 @@ mod payload_path;
 mod readable;
 mod request_parser;
 mod search;
+mod severity;
 mod summary;
 mod timestamp;
 mod topic_set;
@@ -50,7 +51,8 @@ pub use new_event::{NewEvent, Stamp};
 pub use payload_path::{PayloadPath, PayloadPathError};
 pub use readable::{NUMBER_BYTES_MAX, check_readable, make_readable};
 pub use search::SearchError;
-pub use summary::Summary;
+pub use severity::{Severity, SeverityError};
+pub use summary::{CurrentRules, Description, Rule, RuleError, Rules, Summary};
 pub use timestamp::{TimeText, Timestamp, TimestampError};
 pub use topic_set::TopicSet;
 

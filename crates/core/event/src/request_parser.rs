@@ -84,9 +84,19 @@ impl<'l> LimitedParser<'l> {
                 .take()
                 .unwrap_or_else(|| EventError::Malformed {
                     what,
-                    detail: source.to_string(),
+                    detail: detail_of(&source),
                 })
         })
+    }
+}
+
+/// Describes why a request is malformed.
+fn detail_of(error: &serde_json::Error) -> String {
+    let detail = error.to_string();
+    let is_unknown = |name| detail.starts_with(&format!("unknown field `{name}`"));
+    match is_unknown("Severity") || is_unknown("severity") {
+        true => r#"Severity is not a field of the event: put it in its payload, as in "Payload":{"Severity":"error"}"#.to_owned(),
+        false => detail,
     }
 }
 
@@ -132,6 +142,7 @@ enum Field {
     Index,
     Events,
     Publisher,
+    Summary,
 }
 
 struct RequestSeed<'l> {
@@ -252,6 +263,7 @@ fn mark_seen<E: de::Error>(seen: u16, field: &Field) -> Result<u16, E> {
         Field::Events => (11, "Events"),
         Field::ReportKey => (12, "ReportKey"),
         Field::Publisher => (13, "Publisher"),
+        Field::Summary => (14, "Summary"),
     };
     if seen & (1 << bit) != 0 {
         return Err(E::duplicate_field(name));
@@ -291,6 +303,14 @@ fn read_field<'de, A: MapAccess<'de>>(
         }
         Field::Index | Field::Publisher => {
             map.next_value::<IgnoredAny>()?;
+        }
+        // Events that were read with `summary=true` can be published again.
+        Field::Summary => {
+            let summary = map.next_value::<&RawValue>()?.get();
+            if !(summary.starts_with('{') && summary.contains("\"Sentence\"")) {
+                let problem = "the server derives the Summary of an event: put yours in Payload";
+                return Err(de::Error::custom(problem));
+            }
         }
         Field::Events => return Err(de::Error::custom("an event cannot contain Events")),
     }

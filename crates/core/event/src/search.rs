@@ -14,7 +14,7 @@ use thiserror::Error;
 use crate::frame_view::EventView;
 use crate::json_cursor::end_of_string;
 use crate::json_text::{escaped, without_optional_escapes};
-use crate::summary::markers_of_word;
+use crate::summary::Rules;
 
 /// How long a search may be. Also with escaped quotes, it fits into an expression.
 const SEARCH_BYTES_MAX: usize = 1_000;
@@ -90,7 +90,7 @@ struct Term {
 struct Word {
     /// `None` if the word is the whole term: an event that has it needs no sentence.
     text: Option<JsonText>,
-    /// See [`markers_of_word`].
+    /// See [`Rules::markers_of_word`].
     markers: Vec<JsonText>,
 }
 
@@ -179,7 +179,8 @@ impl Term {
         let words = plain.split(|char: char| !char.is_alphanumeric());
         let word = |word: &str| Word {
             text: (word != plain).then(|| JsonText::new(word)),
-            markers: markers_of_word(word)
+            markers: Rules::built_in()
+                .markers_of_word(word)
                 .iter()
                 .map(|marker| JsonText::of_json(marker.clone().into_bytes(), marker))
                 .collect(),

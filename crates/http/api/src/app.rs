@@ -5,7 +5,7 @@ use std::time::SystemTime;
 
 use axum::extract::FromRequestParts;
 use http::request::Parts;
-use tidings_event::Timestamp;
+use tidings_event::{Rules, Timestamp};
 use tidings_event_types::{PayloadValidatorCache, PayloadValidators};
 use tidings_timeline::{Stamper, StateView};
 use tokio::time::Instant;
@@ -161,6 +161,11 @@ impl App {
         );
         stamper.set_time(Timestamp::from(SystemTime::now()));
         stamper
+    }
+
+    /// The rules for sentences, severities, subjects and nodes that apply now.
+    pub(crate) fn rules(&self) -> Rules {
+        Rules::default()
     }
 
     pub(crate) fn payload_validators(&self) -> Arc<PayloadValidators> {

@@ -1,9 +1,10 @@
-//! The parameters `topic`, `namespace`, `filter` and `search`, which select events.
+//! The parameters `topic`, `namespace`, `severity`, `filter` and `search`, which select events, and `summary`.
 
-use tidings_event::{Expression, ExpressionError, Filter, NamespaceSet, TopicSet};
+use tidings_event::{Expression, ExpressionError, Filter, NamespaceSet, Severity, TopicSet};
 
+use crate::app::App;
 use crate::caller::Caller;
-use crate::error::ApiError;
+use crate::error::{ApiError, excerpt};
 use crate::query_parameters::QueryParameters;
 
 /// Parses all parameters `topic`.
@@ -52,15 +53,37 @@ pub(crate) async fn compile_filter(
         })
 }
 
-/// Parses the parameters `topic`, `namespace`, `filter` and `search`. The result matches only events that the caller may see.
+/// Parses the parameter `severity`: the lowest severity of the events that a client wants.
+pub(crate) fn parse_severity(query: &QueryParameters<'_>) -> Result<Severity, ApiError> {
+    let severity = query
+        .get("severity")
+        .map(str::parse::<Severity>)
+        .transpose();
+    let severity =
+        severity.map_err(|error| ApiError::bad_request("severity_invalid", error.to_string()))?;
+    Ok(severity.unwrap_or_default())
+}
+
+/// Parses the parameter `summary`: whether each event or entry gets the field `Summary`.
+pub(crate) fn wants_summaries(query: &QueryParameters<'_>) -> Result<bool, ApiError> {
+    query.flag("summary").map_err(|value| {
+        let message = format!("summary={} is neither true nor false", excerpt(value));
+        ApiError::bad_request("summary_invalid", message)
+    })
+}
+
+/// Parses the parameters `topic`, `namespace`, `severity`, `filter` and `search`. The result has the current rules, and
+/// matches only events that the caller may see.
 pub(crate) async fn parse_filter(
     query: &QueryParameters<'_>,
-    topics_max: usize,
+    app: &App,
     caller: &Caller,
 ) -> Result<Filter, ApiError> {
-    let topics = parse_topics(query, topics_max)?;
+    let topics = parse_topics(query, app.config.stream.topics_max)?;
     caller.check_read(query.all("topic"), query.first("namespace"))?;
+    let severity = parse_severity(query)?;
     let expression = compile_filter(query).await?;
     let namespaces = NamespaceSet::parse(query.first("namespace"));
-    Ok(caller.limit(Filter::new(topics, namespaces, expression)))
+    let filter = Filter::new(topics, namespaces, expression).at_least(severity);
+    Ok(caller.limit(filter.with_rules(app.rules())))
 }

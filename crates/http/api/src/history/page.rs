@@ -75,7 +75,7 @@ pub(crate) async fn page(
                 )
             })?,
     };
-    let filter = parse_filter(&query, app.config.stream.topics_max, &caller).await?;
+    let filter = parse_filter(&query, &app, &caller).await?;
     check_has_history(&app)?;
     let history = app.timeline.broker().history();
     let read = move || Page::read(&*history, request, limit, &filter);

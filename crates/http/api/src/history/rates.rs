@@ -43,7 +43,7 @@ pub(crate) async fn rates(
 ) -> Result<Response, ApiError> {
     let query = QueryParameters::parse(query.as_deref());
     let span = Span::parse(&query, Timestamp::from(SystemTime::now()))?;
-    let filter = parse_filter(&query, app.config.stream.topics_max, &caller).await?;
+    let filter = parse_filter(&query, &app, &caller).await?;
     check_has_history(&app)?;
     let history = app.timeline.broker().history();
     let (event_times, timeline) = (Arc::clone(&app.event_times), app.state().timeline);

@@ -1,0 +1,56 @@
+//! What rules derive from an event: a readable sentence, a severity, its subject, and the node that it is about.
+//!
+//! ```text
+//! summary_rules.json ─┐                          ┌─▶ Severity, subject, node
+//!                     ├─▶ Rule ─▶ Rules ─▶ Facts ┤
+//! registered types ───┘                          └─▶ Summary ─▶ Description
+//! ```
+//!
+//! `docs/severity.md` describes the language of rules. `summary_rules.json` has the rules for Nomad, GlusterFS, Serf and
+//! tidings itself, by `Topic/Type`, `Topic/Type,Type` or `Topic`; `*` is for all events. `tests/summaries.json` has
+//! examples.
+//!
+//! Rules read payloads as text, and decode only the values that they name.
+
+mod description;
+mod facts;
+mod field_path;
+mod json_value;
+mod part;
+mod rule;
+mod rule_error;
+mod rule_parser;
+mod rule_set;
+mod scope;
+mod template;
+mod value_text;
+
+pub use description::{Description, Summary};
+pub use rule::Rule;
+pub use rule_error::RuleError;
+pub use rule_set::{CurrentRules, Rules};
+
+use crate::{Event, EventView};
+use facts::Facts;
+
+impl Summary {
+    /// A readable sentence about an entry of the state, by the built-in rules. `None` if there is no rule for its topic.
+    pub fn of_entry(topic: &str, key: &str, payload: &str) -> Option<Summary> {
+        Rules::built_in().summary_of(&Facts::of_entry(topic, key, payload))
+    }
+}
+
+impl Event {
+    /// A readable sentence about this event, by the built-in rules. `None` if there is no rule for it, such as for your own
+    /// topics.
+    pub fn summary(&self) -> Option<Summary> {
+        Rules::built_in().summary_of(&Facts::of_event(self))
+    }
+}
+
+impl EventView<'_> {
+    /// Like [`Event::summary`].
+    pub fn summary(&self) -> Option<Summary> {
+        Rules::built_in().summary(self)
+    }
+}

@@ -1,0 +1,101 @@
+//! The parts of a rule: texts, with conditions and repetitions.
+
+use memchr::memmem::Finder;
+
+use super::field_path::FieldPath;
+use super::template::{Field, Piece, Template};
+
+/// A text, and when and how often it applies.
+#[derive(Debug)]
+pub(super) struct Part {
+    pub(super) selection: Selection,
+    /// One of these fields must be set, unless there are none.
+    pub(super) required: Vec<Field>,
+    /// None of these fields may be set.
+    pub(super) excluded: Vec<Field>,
+    pub(super) content: Content,
+    /// A string without which a payload cannot complete the part.
+    pub(super) marker: Option<Marker>,
+}
+
+/// The objects whose fields a part reads.
+#[derive(Debug)]
+pub(super) enum Selection {
+    Current,
+    With(FieldPath),
+    Each(FieldPath),
+}
+
+#[derive(Debug)]
+pub(super) enum Content {
+    Text(Template),
+    /// Alternatives: the first that is complete.
+    First(Vec<Part>),
+}
+
+/// Rules out payloads without a string, which is many times faster than following a path to its end.
+#[derive(Debug)]
+pub(super) struct Marker(Box<Finder<'static>>);
+
+impl Part {
+    /// A text without conditions.
+    pub(super) fn of(template: Template) -> Part {
+        Part {
+            selection: Selection::Current,
+            required: Vec::new(),
+            excluded: Vec::new(),
+            content: Content::Text(template),
+            marker: None,
+        }
+    }
+
+    /// Adds a marker if the part has a single condition. A comparison of a field of the object itself gets none: most
+    /// payloads have that field.
+    pub(super) fn with_marker(self) -> Part {
+        let is_current = matches!(self.selection, Selection::Current);
+        let marker = match &self.required[..] {
+            [Field::Path(path)]
+                if !is_current || path.step_count() > 1 || !path.has_comparison() =>
+            {
+                path.required_string().and_then(Marker::of_end)
+            }
+            _ => None,
+        };
+        Part { marker, ..self }
+    }
+
+    /// Its text, if that is the same for all events.
+    pub(super) fn fixed_text(&self) -> Option<&str> {
+        let (Selection::Current, Content::Text(template)) = (&self.selection, &self.content) else {
+            return None;
+        };
+        match (&template.pieces[..], &self.required[..], &self.excluded[..]) {
+            ([Piece::Text(text)], [], []) => Some(text),
+            _ => None,
+        }
+    }
+
+    /// All texts that it can use.
+    pub(super) fn templates(&self) -> Vec<&Template> {
+        match &self.content {
+            Content::Text(template) => vec![template],
+            Content::First(parts) => parts.iter().flat_map(Part::templates).collect(),
+        }
+    }
+}
+
+impl Marker {
+    /// The marker of JSON strings that end with `text`. `None` if JSON has several usual ways to write it.
+    pub(super) fn of_end(text: &str) -> Option<Marker> {
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b" _-".contains(&byte);
+        let finder = || Box::new(Finder::new(&format!("{text}\"")).into_owned());
+        text.bytes().all(is_plain).then(|| Marker(finder()))
+    }
+
+    /// Whether JSON may have the string.
+    pub(super) fn may_be_in(&self, json: &[u8]) -> bool {
+        // Any character can be written as an escape sequence.
+        let is_escape = |at: usize| json[at..].starts_with(b"\\u00");
+        self.0.find(json).is_some() || memchr::memchr_iter(b'\\', json).any(is_escape)
+    }
+}

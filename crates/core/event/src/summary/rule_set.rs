@@ -1,0 +1,338 @@
+//! All rules of a timeline, and what they derive from its events.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, LazyLock};
+
+use serde_json::Value;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use super::description::{Description, Summary};
+use super::facts::{ACTIONS, Facts, may_state_severity};
+use super::rule::Rule;
+use crate::event::Event;
+use crate::frame_view::{EventView, FrameError, FrameWalk};
+use crate::json_text::is_plain;
+use crate::severity::Severity;
+
+const BUILT_IN_JSON: &str = include_str!("summary_rules.json");
+
+/// Increase it when the same rules give other results, so that indexes of the history are built again.
+const LANGUAGE_VERSION: u64 = 1;
+
+/// Size of a typical `Summary`, for which buffers reserve memory.
+const SUMMARY_BYTES: usize = 512;
+
+/// Maximum number of texts that [`Rules::markers_of_word`] returns.
+const MARKERS_MAX: usize = 8;
+
+static BUILT_IN: LazyLock<BuiltIn> = LazyLock::new(BuiltIn::parse);
+static WITHOUT_REGISTERED: LazyLock<Rules> = LazyLock::new(|| Rules::with_registered([]));
+
+/// Rules by topic and type.
+type RulesByType = BTreeMap<String, BTreeMap<String, Arc<Rule>>>;
+
+/// The built-in rules and those of registered types. Immutable, and cheap to clone.
+///
+/// Sentence, severity, subject and node each come from the first rule that has a result: that of the registered type, then
+/// the built-in ones of the type, of the topic, and of all events.
+#[derive(Clone)]
+pub struct Rules {
+    registered: Arc<RulesByType>,
+    id: u64,
+}
+
+/// Provides the rules that apply now, for readers that run longer than the rules stay the same.
+pub trait CurrentRules: fmt::Debug + Send + Sync {
+    /// Called for each frame, so it must be cheap.
+    fn current(&self) -> Rules;
+}
+
+struct BuiltIn {
+    topics: BTreeMap<String, TopicRules>,
+    of_all: Option<Arc<Rule>>,
+    hash: u64,
+}
+
+#[derive(Default)]
+struct TopicRules {
+    of_topic: Option<Arc<Rule>>,
+    of_types: BTreeMap<String, Arc<Rule>>,
+}
+
+impl BuiltIn {
+    fn parse() -> BuiltIn {
+        let rules: BTreeMap<String, Value> =
+            serde_json::from_str(BUILT_IN_JSON).expect("a test parses the rules");
+        let mut topics = BTreeMap::<String, TopicRules>::new();
+        for (name, rule) in &rules {
+            let rule = Arc::new(Rule::parse_built_in(rule).expect("a test parses the rules"));
+            let (topic, types) = name.split_once('/').unwrap_or((name, ""));
+            let of_topic = topics.entry(topic.to_owned()).or_default();
+            if types.is_empty() {
+                of_topic.of_topic = Some(rule);
+                continue;
+            }
+            let types = types.split(',');
+            let rules = types.map(|name| (name.to_owned(), Arc::clone(&rule)));
+            of_topic.of_types.extend(rules);
+        }
+        BuiltIn {
+            of_all: topics.remove("*").and_then(|rules| rules.of_topic),
+            topics,
+            hash: xxh3_64_with_seed(BUILT_IN_JSON.as_bytes(), LANGUAGE_VERSION),
+        }
+    }
+}
+
+impl Rules {
+    /// The rules for Nomad, GlusterFS, Serf and tidings itself.
+    pub fn built_in() -> &'static Rules {
+        &WITHOUT_REGISTERED
+    }
+
+    /// The built-in rules, and a rule for each of these topics and types.
+    pub fn with_registered(rules: impl IntoIterator<Item = (String, String, Arc<Rule>)>) -> Rules {
+        let mut registered = RulesByType::new();
+        let mut id = 0_u64;
+        for (topic, r#type, rule) in rules {
+            let name = format!("{topic}:{type}");
+            id = id.wrapping_add(xxh3_64_with_seed(name.as_bytes(), rule.hash));
+            registered.entry(topic).or_default().insert(r#type, rule);
+        }
+        Rules {
+            registered: Arc::new(registered),
+            id,
+        }
+    }
+
+    /// A number that is equal for equal registered rules.
+    pub fn id(&self) -> u64 {
+        self.id
+    }
+
+    /// Whether a registered type has a rule.
+    pub fn has_registered(&self) -> bool {
+        !self.registered.is_empty()
+    }
+
+    /// A number that changes whenever the results for events of this topic and type can change, also with the version of
+    /// tidings. It is the same in every run.
+    pub fn fingerprint(&self, topic: &str, r#type: &str) -> u64 {
+        match self.registered_rule(topic, r#type) {
+            Some(rule) => xxh3_64(
+                [BUILT_IN.hash, rule.hash]
+                    .map(u64::to_le_bytes)
+                    .as_flattened(),
+            ),
+            None => BUILT_IN.hash,
+        }
+    }
+
+    /// How serious an event is: what its payload states in `Severity` or `severity`, otherwise what a rule derives.
+    pub fn severity(&self, event: &EventView<'_>) -> Severity {
+        self.severity_of(&Facts::of_view(event))
+    }
+
+    /// The severity of all events of a type whose publishers state none. `None` if it depends on their content.
+    pub fn fixed_severity(&self, topic: &str, r#type: &str) -> Option<Severity> {
+        let rule = self
+            .rules_of(topic, r#type)
+            .find(|rule| rule.has_severity());
+        rule.map_or(Some(Severity::Info), Rule::fixed_severity)
+    }
+
+    /// Whether a publisher may have stated the severity of an event in these lines. Many times faster than parsing them.
+    pub fn may_state_severity(lines: &[u8]) -> bool {
+        may_state_severity(lines)
+    }
+
+    /// The node that an event is about: the one that a rule names, otherwise the sender. Empty for events of Nomad that are
+    /// about no node.
+    pub fn node<'a>(&'a self, event: &EventView<'a>) -> Cow<'a, str> {
+        self.node_of(&Facts::of_view(event))
+    }
+
+    /// The readable name of an event's object, such as `web.app[0]`; its key if no rule names one.
+    pub fn subject<'a>(&'a self, event: &EventView<'a>) -> Cow<'a, str> {
+        self.subject_of(&Facts::of_view(event))
+    }
+
+    /// A readable sentence about an event. `None` if no rule makes one.
+    pub fn summary(&self, event: &EventView<'_>) -> Option<Summary> {
+        self.summary_of(&Facts::of_view(event))
+    }
+
+    /// Everything that the rules derive from an event.
+    pub fn describe(&self, event: &EventView<'_>) -> Description {
+        self.description_of(&Facts::of_view(event))
+    }
+
+    /// Like [`Rules::describe`], for a decoded event.
+    pub fn describe_event(&self, event: &Event) -> Description {
+        self.description_of(&Facts::of_event(event))
+    }
+
+    /// Like [`Rules::describe`], for an entry of the state. Only the rules of whole topics apply.
+    pub fn describe_entry(&self, topic: &str, key: &str, payload: &str) -> Description {
+        self.description_of(&Facts::of_entry(topic, key, payload))
+    }
+
+    /// Appends `,"Summary":{…}` with the [`Description`] of an event.
+    pub fn push_summary_field(&self, event: &EventView<'_>, out: &mut Vec<u8>) {
+        out.extend_from_slice(b",\"Summary\":");
+        serde_json::to_writer(out, &self.describe(event)).expect("plain data is always JSON");
+    }
+
+    /// The JSON object of an event with the field `Summary` at its end.
+    pub fn event_with_summary(&self, event: &EventView<'_>) -> Vec<u8> {
+        let mut out = Vec::with_capacity(event.raw().len() + SUMMARY_BYTES);
+        self.push_with_summary(event, &mut out);
+        out
+    }
+
+    fn push_with_summary(&self, event: &EventView<'_>, out: &mut Vec<u8>) {
+        let raw = event.raw().as_bytes();
+        out.extend_from_slice(raw.strip_suffix(b"}").unwrap_or(raw));
+        self.push_summary_field(event, out);
+        out.push(b'}');
+    }
+
+    /// The line of a frame with the field `Summary` at the end of each event. It ends with a newline if `line` does.
+    ///
+    /// # Errors
+    /// When the line is not in the canonical form of frames.
+    pub fn with_summaries(&self, line: &[u8]) -> Result<Vec<u8>, FrameError> {
+        let mut walk = FrameWalk::new(line)?;
+        let mut out = Vec::with_capacity(line.len() + SUMMARY_BYTES);
+        out.extend_from_slice(format!("{{\"Index\":{},\"Events\":[", walk.index).as_bytes());
+        let mut separator = "";
+        while let Some(event) = walk.next_event()? {
+            out.extend_from_slice(std::mem::replace(&mut separator, ",").as_bytes());
+            self.push_with_summary(&event, &mut out);
+        }
+        out.extend_from_slice(if line.ends_with(b"\n") {
+            b"]}\n"
+        } else {
+            b"]}"
+        });
+        Ok(out)
+    }
+
+    /// JSON texts that mark the events whose sentence can have a word that the event itself does not have: each such event
+    /// has at least one of them. `word` is in lower case.
+    pub(crate) fn markers_of_word(&self, word: &str) -> Vec<String> {
+        let adds_word = |rule: &Arc<Rule>| rule.may_add_word(word);
+        let built_in = BUILT_IN.topics.iter().filter(|(_, rules)| {
+            let mut rules = rules.of_topic.iter().chain(rules.of_types.values());
+            rules.any(adds_word)
+        });
+        let registered = self.registered.iter();
+        let registered = registered.filter(|(_, rules)| rules.values().any(adds_word));
+        let topics = built_in.map(|(topic, _)| topic);
+        let topics: Vec<_> = topics.chain(registered.map(|(topic, _)| topic)).collect();
+        let mut markers: Vec<_> = topics
+            .iter()
+            .map(|it| format!("\"Topic\":\"{it}\""))
+            .collect();
+        if BUILT_IN.of_all.as_ref().is_some_and(adds_word) {
+            markers.push("\"Means\":".to_owned());
+        }
+        let actions = ACTIONS.iter().filter(|(_, action)| action.contains(word));
+        markers.extend(actions.map(|(end, _)| format!("{end}\"")));
+        if markers.len() > MARKERS_MAX || !topics.iter().all(|it| it.is_ascii() && is_plain(it)) {
+            // Every event has this one.
+            return vec!["\"Topic\":".to_owned()];
+        }
+        markers
+    }
+
+    fn registered_rule(&self, topic: &str, r#type: &str) -> Option<&Arc<Rule>> {
+        self.registered.get(topic)?.get(r#type)
+    }
+
+    /// The rules for an event, in the order in which they apply.
+    fn rules_for<'a>(&'a self, event: &Facts<'_>) -> impl Iterator<Item = &'a Rule> + use<'a> {
+        self.rules_of(&event.topic, &event.r#type)
+    }
+
+    fn rules_of<'a>(
+        &'a self,
+        topic: &str,
+        r#type: &str,
+    ) -> impl Iterator<Item = &'a Rule> + use<'a> {
+        let built_in: &'static BuiltIn = &BUILT_IN;
+        let registered = self.registered_rule(topic, r#type);
+        let topic = built_in.topics.get(topic);
+        let rules = [
+            registered,
+            topic.and_then(|topic| topic.of_types.get(r#type)),
+            topic.and_then(|topic| topic.of_topic.as_ref()),
+            built_in.of_all.as_ref(),
+        ];
+        rules.into_iter().flatten().map(|rule| &**rule)
+    }
+
+    fn severity_of<'a>(&'a self, event: &Facts<'a>) -> Severity {
+        let derived = || self.rules_for(event).find_map(|rule| rule.severity(event));
+        event.stated_severity().or_else(derived).unwrap_or_default()
+    }
+
+    fn node_of<'a>(&'a self, event: &Facts<'a>) -> Cow<'a, str> {
+        let named = self.rules_for(event).find_map(|rule| rule.node(event));
+        named.unwrap_or_else(|| event.default_node())
+    }
+
+    fn subject_of<'a>(&'a self, event: &Facts<'a>) -> Cow<'a, str> {
+        let named = self.rules_for(event).find_map(|rule| rule.subject(event));
+        named.unwrap_or_else(|| event.key())
+    }
+
+    pub(super) fn summary_of<'a>(&'a self, event: &Facts<'a>) -> Option<Summary> {
+        let (title, details) = self
+            .rules_for(event)
+            .find_map(|rule| rule.sentence(event))?;
+        let node = self.node_of(event).into_owned();
+        Some(Summary {
+            title,
+            details,
+            node,
+        })
+    }
+
+    fn description_of<'a>(&'a self, event: &Facts<'a>) -> Description {
+        let summary = self.summary_of(event).unwrap_or_else(|| Summary {
+            node: self.node_of(event).into_owned(),
+            ..Summary::default()
+        });
+        Description {
+            sentence: summary.to_string(),
+            title: summary.title,
+            details: summary.details,
+            severity: self.severity_of(event),
+            subject: self.subject_of(event).into_owned(),
+            node: summary.node,
+        }
+    }
+}
+
+/// Rules that never change.
+impl CurrentRules for Rules {
+    fn current(&self) -> Rules {
+        self.clone()
+    }
+}
+
+impl Default for Rules {
+    fn default() -> Rules {
+        Rules::built_in().clone()
+    }
+}
+
+impl fmt::Debug for Rules {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let types = self.registered.iter().map(|(topic, it)| (topic, it.keys()));
+        f.debug_map().entries(types).finish()
+    }
+}
