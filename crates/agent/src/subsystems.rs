@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_api::{ApiShared, Backend, refresh_payload_validators};
+use tidings_api::{ApiShared, Backend};
 use tidings_delivery::Delivery;
 use tidings_events_socket::EventSink;
 use tidings_nomad_follower::FollowerTask;
@@ -203,10 +203,11 @@ impl BoundSubsystems {
         let expiry_warnings = certificates
             .map(|certificates| AbortOnDropHandle::new(tokio::spawn(certificates.warn_daily())));
         let payload_validators = shared.payload_validators();
+        let rules = shared.current_rules(&self.role.backend());
         let validator_updates = match self.role.backend() {
             Backend::Server(_) => None,
             Backend::Relay(upstream) => {
-                let updates = refresh_payload_validators(upstream, Arc::clone(&payload_validators));
+                let updates = shared.relay_catalog().keep_current(upstream);
                 Some(AbortOnDropHandle::new(tokio::spawn(updates)))
             }
         };
@@ -233,9 +234,9 @@ impl BoundSubsystems {
             gluster: self
                 .gluster
                 .map(|gluster| gluster.serve(sink, backend, pool_node)),
-            delivery: replica
-                .cloned()
-                .map(|replica| Delivery::start(replica, wiring::delivery_config(config))),
+            delivery: replica.cloned().map(|replica| {
+                Delivery::start_with_rules(replica, wiring::delivery_config(config), rules)
+            }),
             nomad: self
                 .nomad
                 .map_or_else(Vec::new, |nomad| nomad.start(replica)),

@@ -3,7 +3,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tidings_event::Timestamp;
+use tidings_event::{CurrentRules, Rules, Timestamp};
 use tidings_platform::{DedicatedRuntime, Instant};
 use tidings_raft::Replica;
 use tidings_timeline::{CommandGroup, RecordChange, RecordKind, StateView};
@@ -69,11 +69,21 @@ pub struct Delivery {
 }
 
 impl Delivery {
-    /// Starts the delivery on its own runtime, so that it does not delay the timeline.
+    /// Starts the delivery on its own runtime, so that it does not delay the timeline. It uses only the built-in rules
+    /// for sentences and severities.
     pub fn start(replica: Replica, config: DeliveryConfig) -> Delivery {
+        Delivery::start_with_rules(replica, config, Arc::new(Rules::default()))
+    }
+
+    /// Like [`Delivery::start`], with the rules of registered types.
+    pub fn start_with_rules(
+        replica: Replica,
+        config: DeliveryConfig,
+        rules: Arc<dyn CurrentRules>,
+    ) -> Delivery {
         let (stop, stopped) = oneshot::channel();
         let runtime = DedicatedRuntime::start("delivery");
-        let task = runtime.spawn(run(replica, config, async {
+        let task = runtime.spawn(run(replica, config, rules, async {
             let _ = stopped.await;
         }));
         Delivery {
@@ -96,12 +106,18 @@ impl Drop for Delivery {
     }
 }
 
-async fn run(replica: Replica, config: DeliveryConfig, stop: impl Future<Output = ()>) {
+async fn run(
+    replica: Replica,
+    config: DeliveryConfig,
+    rules: Arc<dyn CurrentRules>,
+    stop: impl Future<Output = ()>,
+) {
     let progress_writer = Arc::new(ProgressWriter::new(config.node_name));
     let attempt_writer = Arc::new(AttemptWriter::new());
     let lease = Arc::new(SendLease::default());
     let mut supervisor = Supervisor {
         own_id: replica.status().node_id,
+        rules,
         sinks: Sinks::new(config.networks, config.paths),
         replica: replica.clone(),
         progress_writer: Arc::clone(&progress_writer),
@@ -153,6 +169,7 @@ fn leader_silence(replica: &Replica) -> Duration {
 struct Supervisor {
     own_id: u64,
     replica: Replica,
+    rules: Arc<dyn CurrentRules>,
     sinks: Sinks,
     progress_writer: Arc<ProgressWriter>,
     attempt_writer: Arc<AttemptWriter>,
@@ -483,6 +500,7 @@ impl Supervisor {
             return;
         }
         let filter = webhook.filter().map_err(|error| error.to_string());
+        let filter = filter.map(|filter| filter.with_current_rules(Arc::clone(&self.rules)));
         let grants = running.owner.as_ref().and_then(|it| it.1.grants.as_ref());
         let filter = filter.map(|filter| match grants {
             Some(grants) => filter.limited_to(Arc::clone(grants) as _),

@@ -167,7 +167,7 @@ impl LaneReader {
             let ordinal = first_ordinal + offset;
             let position = EventPosition { index, ordinal };
             if self.is_pending(position, event) {
-                let encoded = self.encoder.event(event, line);
+                let encoded = self.encoder.event(event, line, &self.filter.rules_now());
                 self.send_event(position, event, encoded).await?;
             }
         }

@@ -242,6 +242,7 @@ impl RegisteredWebhook {
             "Topics": webhook.topics,
             "Namespace": webhook.namespace,
             "Filter": webhook.filter,
+            "Severity": webhook.severity,
             "BearerToken": shown(&webhook.bearer_token),
             "Authorization": shown(&webhook.authorization),
             "Secret": shown(&webhook.secret),
@@ -404,7 +405,14 @@ pub fn commands_to_register(
         };
         push_lanes(&mut group, &webhook, lanes_before, progress)?;
     }
-    let selection = |it: &Webhook| (it.topics.clone(), it.namespace.clone(), it.filter.clone());
+    let selection = |it: &Webhook| {
+        (
+            it.topics.clone(),
+            it.namespace.clone(),
+            it.filter.clone(),
+            it.severity,
+        )
+    };
     if before.is_some_and(|before| selection(&before.webhook) != selection(&webhook)) {
         let mut dead = dead_letters(view, &name);
         if !dead.letters().is_empty() {

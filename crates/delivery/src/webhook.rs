@@ -6,7 +6,9 @@ use http::{HeaderName, HeaderValue};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tidings_access::Creator;
-use tidings_event::{Expression, ExpressionError, Filter, NamespaceSet, Timestamp, TopicSet};
+use tidings_event::{
+    Expression, ExpressionError, Filter, NamespaceSet, Severity, Timestamp, TopicSet,
+};
 
 use crate::signing;
 
@@ -65,6 +67,9 @@ pub struct Webhook {
     /// CEL expression. Only events for which it is true are sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub filter: Option<String>,
+    /// Only events of this severity or a higher one are sent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub severity: Option<Severity>,
     /// Sent as `Authorization: Bearer …`.
     #[serde(default)]
     pub bearer_token: Option<Secret>,
@@ -285,7 +290,8 @@ impl Webhook {
         let namespaces = NamespaceSet::parse(Some(&self.namespace));
         let expression = self.filter.as_deref().map(Expression::compile).transpose();
         let expression = expression.map_err(WebhookError::Filter)?;
-        Ok(Filter::new(topics, namespaces, expression))
+        let filter = Filter::new(topics, namespaces, expression);
+        Ok(filter.at_least(self.severity.unwrap_or_default()))
     }
 
     /// Why receivers cannot verify the signatures of requests, as the end of a sentence that begins with "the secret".

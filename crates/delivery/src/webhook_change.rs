@@ -2,6 +2,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Deserializer};
 use tidings_access::Creator;
+use tidings_event::Severity;
 
 use crate::network_url::{UrlLogin, stored_url};
 use crate::sinks::{self, UnusedSetting, unused_settings};
@@ -41,6 +42,9 @@ pub struct WebhookChange {
     /// Text or `null`: see [`Webhook::filter`].
     #[serde(default, deserialize_with = "present")]
     pub filter: Option<Option<String>>,
+    /// `"info"`, `"warning"`, `"error"` or `null`: see [`Webhook::severity`].
+    #[serde(default, deserialize_with = "present")]
+    pub severity: Option<Option<Severity>>,
     /// Text or `null`: see [`Webhook::bearer_token`].
     #[serde(default, deserialize_with = "present")]
     pub bearer_token: Option<Option<Secret>>,
@@ -139,6 +143,9 @@ impl WebhookChange {
         set(&mut webhook.topics, self.topics);
         set(&mut webhook.namespace, self.namespace);
         set(&mut webhook.filter, self.filter);
+        set(&mut webhook.severity, self.severity);
+        // Every event has at least this one.
+        webhook.severity.take_if(|it| *it == Severity::Info);
         if let Some(owner) = self.new_owner {
             (webhook.owner, webhook.creator) = owner;
         }
@@ -317,6 +324,7 @@ fn new_webhook(name: &str, url: &str) -> Webhook {
         topics: Vec::new(),
         namespace: every_namespace(),
         filter: None,
+        severity: None,
         bearer_token: None,
         authorization: None,
         secret: None,

@@ -1,4 +1,4 @@
-//! Registered event types: their descriptions, and validation of their payloads.
+//! Registered event types: their descriptions and rules, and validation of their payloads.
 //!
 //! ```text
 //! PUT /v1/catalog/Backup/Done ─▶ RegisteredType ─▶ record on all servers ─▶ validators ─▶ reject, or mark
@@ -6,13 +6,15 @@
 //!
 //! A type is identified by the topic and type of its events. Its schema is JSON Schema; references to
 //! other documents are not fetched. Everything that accepts events from programs validates them with
-//! [`PayloadValidatorCache`] before acknowledging them.
+//! [`PayloadValidatorCache`] before acknowledging them. [`RuleCache`] has the rules for sentences and severities.
 
 mod payload_validators;
 mod registered_type;
+mod rule_cache;
 
 pub use payload_validators::{InvalidPayload, PayloadValidatorCache, PayloadValidators};
 pub use registered_type::{
     RegisterTypeError, RegisteredType, TYPES_MAX, registered_type_records, registered_types_from,
-    type_record_name,
+    rules_record_name, type_record_name,
 };
+pub use rule_cache::RuleCache;

@@ -216,6 +216,7 @@ mod tests {
             means: String::new(),
             schema,
             check,
+            rules: Value::Null,
         }
     }
 

@@ -2,10 +2,15 @@ use jsonschema::{PatternOptions, Validator};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use thiserror::Error;
+use tidings_event::{Rule, RuleError};
 use tidings_timeline::{RECORD_VALUE_BYTES_MAX, Record, RecordKind, StateView};
 
 /// Prefix of the names of records that contain types.
 const RECORD_NAME_PREFIX: &str = "catalog/";
+
+/// Prefix of the names of records that contain the rules of types. They are apart, because earlier versions ignore a type
+/// whose record has a further field.
+pub(crate) const RULES_NAME_PREFIX: &str = "rules/";
 
 /// Maximum number of types. Each validated type takes memory on every agent.
 pub const TYPES_MAX: usize = 4_096;
@@ -33,6 +38,9 @@ pub struct RegisteredType {
     /// Whether events with an invalid payload are rejected.
     #[serde(default)]
     pub check: bool,
+    /// How sentence, severity, subject and node follow from its events; `null` if it has no rules.
+    #[serde(default, skip_serializing_if = "Value::is_null")]
+    pub rules: Value,
 }
 
 /// A record that contains a type.
@@ -53,6 +61,9 @@ pub enum RegisterTypeError {
         /// What is wrong there.
         problem: String,
     },
+    /// The rules are invalid.
+    #[error(transparent)]
+    Rules(#[from] RuleError),
     /// Validation is requested without a schema.
     #[error("payloads cannot be checked without a schema: add a schema, or turn the check off")]
     NothingToCheck,
@@ -70,7 +81,7 @@ pub enum RegisterTypeError {
 }
 
 impl RegisteredType {
-    /// Serializes the type as the value of its record.
+    /// Serializes the type as the value of its record, which lacks the rules.
     ///
     /// # Errors
     /// [`RegisterTypeError`] when the type is invalid.
@@ -79,10 +90,36 @@ impl RegisteredType {
             return Err(RegisterTypeError::NothingToCheck);
         }
         self.validator()?;
-        let record = serde_json::to_vec(self).expect("plain data is always JSON");
+        let without_rules = RegisteredType {
+            rules: Value::Null,
+            ..self.clone()
+        };
+        let record = serde_json::to_vec(&without_rules).expect("plain data is always JSON");
         match record.len() {
             bytes if bytes > RECORD_VALUE_BYTES_MAX => Err(RegisterTypeError::TooLarge { bytes }),
             _ => Ok(record),
+        }
+    }
+
+    /// Serializes the rules as the value of their record; `None` if there are none.
+    ///
+    /// # Errors
+    /// [`RegisterTypeError::Rules`] when they are invalid.
+    pub fn to_rules_record(&self) -> Result<Option<Vec<u8>>, RegisterTypeError> {
+        if self.rules.is_null() {
+            return Ok(None);
+        }
+        Rule::parse(&self.rules)?;
+        Ok(Some(self.rules.to_string().into_bytes()))
+    }
+
+    /// The type with the rules that this state has for it.
+    pub fn with_rules_from(self, view: &StateView) -> RegisteredType {
+        let record = view.record(&rules_record_name(&self.topic, &self.r#type));
+        let rules = record.and_then(|record| serde_json::from_slice(&record.value).ok());
+        RegisteredType {
+            rules: rules.unwrap_or_default(),
+            ..self
         }
     }
 
@@ -121,7 +158,12 @@ pub fn type_record_name(topic: &str, r#type: &str) -> String {
     format!("{RECORD_NAME_PREFIX}{topic}:{type}")
 }
 
-/// The registered types with their names, `TOPIC:TYPE`, from the name `first` on.
+/// The name of the record that contains the rules of a type.
+pub fn rules_record_name(topic: &str, r#type: &str) -> String {
+    format!("{RULES_NAME_PREFIX}{topic}:{type}")
+}
+
+/// The registered types without their rules, and their names, `TOPIC:TYPE`, from the name `first` on.
 pub fn registered_types_from<'a>(
     view: &'a StateView,
     first: &str,
@@ -166,6 +208,7 @@ mod tests {
             means: String::new(),
             schema,
             check: true,
+            rules: Value::Null,
         }
     }
 

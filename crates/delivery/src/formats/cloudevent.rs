@@ -1,5 +1,5 @@
 use bytes::Bytes;
-use tidings_event::{EventView, to_cloudevent};
+use tidings_event::{EventView, Rules, to_cloudevent};
 
 use super::encoder::{EncodeOutcome, Encoder};
 
@@ -7,7 +7,7 @@ use super::encoder::{EncodeOutcome, Encoder};
 pub(super) struct CloudEventEncoder;
 
 impl Encoder for CloudEventEncoder {
-    fn event(&self, event: &EventView<'_>, _line: &Bytes) -> EncodeOutcome {
+    fn event(&self, event: &EventView<'_>, _line: &Bytes, _rules: &Rules) -> EncodeOutcome {
         EncodeOutcome::Encoded(Bytes::from(to_cloudevent(event)).into())
     }
 

@@ -1,10 +1,10 @@
 use bytes::Bytes;
-use tidings_event::{EventView, Index};
+use tidings_event::{EventView, Index, Rules};
 
-/// Encodes events in one format. Pure: retries of an event send the same bytes.
+/// Encodes events in one format. Pure: retries of an event send the same bytes, unless its rules have changed.
 pub(crate) trait Encoder: Send + Sync {
     /// Encodes one event. `line` contains its text, so that an encoder can return a slice instead of a copy.
-    fn event(&self, event: &EventView<'_>, line: &Bytes) -> EncodeOutcome;
+    fn event(&self, event: &EventView<'_>, line: &Bytes, rules: &Rules) -> EncodeOutcome;
 
     /// Encodes a whole frame, for formats that do not send single events. `line` has no line break at its end.
     fn frame(&self, _index: Index, _line: &Bytes) -> Option<EncodeOutcome> {

@@ -1,5 +1,5 @@
 use bytes::Bytes;
-use tidings_event::EventView;
+use tidings_event::{EventView, Rules};
 
 use super::encoder::{EncodeOutcome, Encoder};
 
@@ -7,7 +7,7 @@ use super::encoder::{EncodeOutcome, Encoder};
 pub(super) struct EventEncoder;
 
 impl Encoder for EventEncoder {
-    fn event(&self, event: &EventView<'_>, line: &Bytes) -> EncodeOutcome {
+    fn event(&self, event: &EventView<'_>, line: &Bytes, _rules: &Rules) -> EncodeOutcome {
         EncodeOutcome::Encoded(line.slice_ref(event.raw().as_bytes()).into())
     }
 

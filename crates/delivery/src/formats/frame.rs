@@ -1,5 +1,5 @@
 use bytes::Bytes;
-use tidings_event::{EventView, Index};
+use tidings_event::{EventView, Index, Rules};
 
 use super::encoder::{EncodeOutcome, Encoder};
 
@@ -8,7 +8,7 @@ pub(super) struct FrameEncoder;
 
 impl Encoder for FrameEncoder {
     /// Never called, because [`Encoder::frame`] encodes the whole frame.
-    fn event(&self, _event: &EventView<'_>, _line: &Bytes) -> EncodeOutcome {
+    fn event(&self, _event: &EventView<'_>, _line: &Bytes, _rules: &Rules) -> EncodeOutcome {
         EncodeOutcome::Skipped
     }
 

@@ -1,6 +1,6 @@
 use bytes::Bytes;
 use serde_json::value::RawValue;
-use tidings_event::EventView;
+use tidings_event::{EventView, Rules};
 use tidings_gluster::GlusterEvent;
 
 use super::encoder::{EncodeOutcome, EncodedEvent, Encoder};
@@ -9,7 +9,7 @@ use super::encoder::{EncodeOutcome, EncodedEvent, Encoder};
 pub(super) struct GlusterEncoder;
 
 impl Encoder for GlusterEncoder {
-    fn event(&self, event: &EventView<'_>, _line: &Bytes) -> EncodeOutcome {
+    fn event(&self, event: &EventView<'_>, _line: &Bytes, _rules: &Rules) -> EncodeOutcome {
         let payload = serde_json::from_str::<&RawValue>(event.payload()).ok();
         let event = payload.and_then(|payload| GlusterEvent::from_payload(payload).ok());
         let Some((event, node_id)) = event else {

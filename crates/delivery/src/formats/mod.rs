@@ -17,7 +17,7 @@ mod slack;
 mod template;
 
 use bytes::Bytes;
-use tidings_event::{FrameView, Timestamp};
+use tidings_event::{FrameView, Rules, Timestamp};
 
 use crate::webhook::{Format, Webhook};
 
@@ -74,7 +74,7 @@ pub(crate) fn encode_test(
     let frame = FrameView::parse(&line).map_err(|error| error.to_string())?;
     let event = frame.events().first().ok_or("the test has no event")?;
     let encoded = encoder.frame(frame.index(), &line);
-    match encoded.unwrap_or_else(|| encoder.event(event, &line)) {
+    match encoded.unwrap_or_else(|| encoder.event(event, &line, Rules::built_in())) {
         EncodeOutcome::Encoded(encoded) => Ok(encoded),
         EncodeOutcome::Skipped => Err("the format has no tests".to_owned()),
         EncodeOutcome::Failed(error) => Err(error),

@@ -1,6 +1,6 @@
 use bytes::Bytes;
 use serde_json::Value;
-use tidings_event::EventView;
+use tidings_event::{EventView, Rules, Severity};
 use tidings_otlp::{Attributes, CONTENT_TYPE, RecordTemplate, Resource};
 
 use super::encoder::{EncodeOutcome, Encoder};
@@ -33,7 +33,7 @@ impl OtlpEncoder {
 }
 
 impl Encoder for OtlpEncoder {
-    fn event(&self, event: &EventView<'_>, _line: &Bytes) -> EncodeOutcome {
+    fn event(&self, event: &EventView<'_>, _line: &Bytes, rules: &Rules) -> EncodeOutcome {
         let mut resource = Attributes::default();
         resource.push_text("service.name", &self.service_name);
         resource.push_text("service.namespace", &event.namespace());
@@ -52,7 +52,7 @@ impl Encoder for OtlpEncoder {
         if !filter_keys.is_empty() {
             attributes.push_json("tidings.filter_keys", &Value::from(filter_keys));
         }
-        if let Some(summary) = event.summary() {
+        if let Some(summary) = rules.summary(event) {
             attributes.push_text("tidings.summary", &summary.to_string());
         }
 
@@ -66,7 +66,14 @@ impl Encoder for OtlpEncoder {
         let micros = u64::try_from(event.time().as_unix_micros()).unwrap_or(0);
         let nanos = micros.checked_mul(1_000).unwrap_or(0);
         let mut request = Vec::new();
-        RecordTemplate::new(name, attributes).push(&mut request, nanos, body);
+        // The lowest number of each level in OpenTelemetry's data model for logs.
+        let (number, level) = match rules.severity(event) {
+            Severity::Info => (9, "INFO"),
+            Severity::Warning => (13, "WARN"),
+            Severity::Error => (17, "ERROR"),
+        };
+        let record = RecordTemplate::new(name, attributes).with_severity(number, level);
+        record.push(&mut request, nanos, body);
         Resource::new(resource).wrap(&mut request, 0);
         EncodeOutcome::Encoded(Bytes::from(request).into())
     }

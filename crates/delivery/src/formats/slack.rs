@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use bytes::Bytes;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
-use tidings_event::{DEFAULT_NAMESPACE, EventView};
+use tidings_event::{DEFAULT_NAMESPACE, EventView, Rules, Severity};
 use tidings_gluster::GlusterEvent;
 
 use super::encoder::{EncodeOutcome, Encoder};
@@ -48,12 +48,12 @@ impl ChatEncoder {
 }
 
 impl Encoder for ChatEncoder {
-    fn event(&self, event: &EventView<'_>, _line: &Bytes) -> EncodeOutcome {
+    fn event(&self, event: &EventView<'_>, _line: &Bytes, rules: &Rules) -> EncodeOutcome {
         if (!self.selects_deletions && is_garbage_collection(event)) || repeats_failure(event) {
             return EncodeOutcome::Skipped;
         }
         // Without previews: the chat service must not fetch URLs from events.
-        let mut message = json!({ "text": text(event, self.markup), "unfurl_links": false, "unfurl_media": false });
+        let mut message = json!({ "text": text(event, rules, self.markup), "unfurl_links": false, "unfurl_media": false });
         if let Some(channel) = &self.channel {
             message["channel"] = channel.as_str().into();
         }
@@ -85,10 +85,20 @@ fn repeats_failure(event: &EventView<'_>) -> bool {
         && serde_json::from_str(event.payload()).is_ok_and(has_failed)
 }
 
-fn text(event: &EventView<'_>, markup: Markup) -> String {
+fn text(event: &EventView<'_>, rules: &Rules, markup: Markup) -> String {
+    // With a word, because notifications and screen readers may not show a colour.
+    let label = match rules.severity(event) {
+        Severity::Info => "",
+        Severity::Warning => "\u{1f7e1} Warning: ",
+        Severity::Error => "\u{1f534} Error: ",
+    };
+    format!("{label}{}", description(event, rules, markup))
+}
+
+fn description(event: &EventView<'_>, rules: &Rules, markup: Markup) -> String {
     let escaped = |text: &str| markup.escaped(text);
     let namespace = namespace_of(event).map(|name| format!("namespace {}", escaped(&name)));
-    if let Some(summary) = event.summary() {
+    if let Some(summary) = rules.summary(event) {
         let title = markup.bold(&escaped(&summary.title));
         let mut bytes = 0;
         let details = summary.details.iter();
@@ -190,7 +200,7 @@ mod tests {
             "Payload": { "Deployment": deployment } });
         assert_eq!(
             message(event),
-            "**Deployment of web: failed**\n\
+            "\u{1f534} Error: **Deployment of web: failed**\n\
              Failed due to progress deadline · app: 1 of 2 healthy · db: 1 of 1 healthy"
         );
         let allocation = json!({ "Name": "web.app[0]", "ClientStatus": "running", "NodeName": "n1",
@@ -210,7 +220,7 @@ mod tests {
             "Namespace": "shop", "Payload": { "Deployment": deployment } });
         assert_eq!(
             message(event),
-            "**Deployment of web: failed**\njob version 7 · namespace shop"
+            "\u{1f534} Error: **Deployment of web: failed**\njob version 7 · namespace shop"
         );
         let event = json!({ "Topic": "T", "Type": "A", "Key": "k", "Namespace": "shop" });
         assert_eq!(message(event), "**A** k (T, n1, namespace shop)");
@@ -240,6 +250,16 @@ mod tests {
         assert_eq!(
             message(event),
             "**VOLUME_START** gv1 (Volume, n1)\nforce: 0 · name: gv1"
+        );
+    }
+
+    #[test]
+    fn message_shows_a_stated_severity() {
+        let event =
+            json!({ "Topic": "Disk", "Type": "Filling", "Payload": { "severity": "WARN" } });
+        assert_eq!(
+            message(event),
+            "\u{1f7e1} Warning: **Filling** (Disk, n1)\nseverity: WARN"
         );
     }
 

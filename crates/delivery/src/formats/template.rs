@@ -6,7 +6,7 @@ use minijinja::value::{Serde, ValueKind};
 use minijinja::{Environment, Output, State, Value};
 use serde_json::Value as Json;
 use serde_json::value::RawValue;
-use tidings_event::{EventView, Limits, push_json_string, push_minified};
+use tidings_event::{EventView, Limits, Rules, push_json_string, push_minified};
 
 use super::encoder::{EncodeOutcome, Encoder};
 use crate::webhook::Webhook;
@@ -32,6 +32,8 @@ pub(super) struct TemplateEncoder {
     environment: Environment<'static>,
     content_type: String,
     is_json: bool,
+    /// Whether the template mentions `Summary`, which takes time to derive.
+    uses_summary: bool,
 }
 
 impl TemplateEncoder {
@@ -75,13 +77,18 @@ impl TemplateEncoder {
             environment,
             content_type,
             is_json,
+            uses_summary: text.contains("Summary"),
         })
     }
 
-    fn render(&self, event: &EventView<'_>) -> Result<Bytes, String> {
+    fn render(&self, event: &EventView<'_>, rules: &Rules) -> Result<Bytes, String> {
         let failed =
             |error: minijinja::Error| format!("the template failed: {}", described(&error));
-        let event: Json = serde_json::from_str(event.raw()).map_err(|error| error.to_string())?;
+        let event = match self.uses_summary {
+            true => serde_json::from_slice::<Json>(&rules.event_with_summary(event)),
+            false => serde_json::from_str(event.raw()),
+        };
+        let event = event.map_err(|error| error.to_string())?;
         let template = self.environment.get_template(TEMPLATE).map_err(failed)?;
         let text = template.render(Value::from(Serde(event))).map_err(failed)?;
         if text.len() > OUTPUT_BYTES_MAX {
@@ -98,8 +105,8 @@ impl TemplateEncoder {
 }
 
 impl Encoder for TemplateEncoder {
-    fn event(&self, event: &EventView<'_>, _line: &Bytes) -> EncodeOutcome {
-        match self.render(event) {
+    fn event(&self, event: &EventView<'_>, _line: &Bytes, rules: &Rules) -> EncodeOutcome {
+        match self.render(event, rules) {
             Ok(body) => EncodeOutcome::Encoded(body.into()),
             Err(error) => EncodeOutcome::Failed(error),
         }
@@ -173,6 +180,12 @@ mod tests {
         let payload = json!({ "a": { "b": "<1>" }, "list": [1, 2] });
         let text = template(text, "text/plain");
         assert_eq!(encoded(text, payload), "T <1> 1 2");
+    }
+
+    #[test]
+    fn template_can_use_the_summary() {
+        let text = template("{{ Summary.Severity }} {{ Summary.Subject }}", "text/plain");
+        assert_eq!(encoded(text, json!({ "Severity": "fatal" })), "error k");
     }
 
     #[test]

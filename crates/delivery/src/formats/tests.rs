@@ -34,7 +34,7 @@ fn encode(change: Value, event: Value) -> EncodeOutcome {
     let webhook = webhook(change).unwrap();
     let encoder = webhook.format.encoder(&webhook).unwrap();
     let encoded = encoder.frame(frame.index(), &line);
-    encoded.unwrap_or_else(|| encoder.event(&frame.events()[0], &line))
+    encoded.unwrap_or_else(|| encoder.event(&frame.events()[0], &line, Rules::built_in()))
 }
 
 pub(super) fn encoded_event(change: Value, event: Value) -> String {

@@ -18,7 +18,7 @@ use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use tidings_api::UpstreamFailure;
 use tidings_client::{ClientError, EventStream, From, StreamEvent, StreamRequest};
-use tidings_event::{Filter, Index, Selected};
+use tidings_event::{Filter, Index, Selected, Severity};
 use tidings_timeline::{Turn, Turns};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -108,6 +108,7 @@ pub(crate) struct FilterKey {
     pub(crate) topics: Vec<String>,
     pub(crate) namespace: Option<String>,
     pub(crate) expression: Option<String>,
+    pub(crate) severity: Severity,
     /// Identifies the subscriber's permissions, which limit what the filter matches.
     pub(crate) caller: String,
 }
@@ -354,9 +355,10 @@ impl ViewUse {
 }
 
 impl FilterView {
-    /// Appends what the subscriber may see of a line. A server has already applied the rest of the filter.
+    /// Appends the events of a line that the subscriber may see, and that have its severity. A server has already applied
+    /// the rest of the filter; one of an earlier version would ignore a severity.
     pub(crate) fn push_visible(&self, line: &[u8], lines: &mut BytesMut) {
-        let part = match self.filter.is_limited() {
+        let part = match self.filter.is_limited() || self.key.severity > Severity::Info {
             false => Selected::All,
             // A line that cannot be parsed is not shown.
             true => self.filter.select(line).unwrap_or(Selected::None),

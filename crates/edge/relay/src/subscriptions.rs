@@ -70,6 +70,7 @@ impl Subscriptions {
             topics: canonical_topics(&request.topics),
             namespace: request.namespace.clone(),
             expression: request.expression.clone(),
+            severity: request.filter.severity(),
             caller: request.caller,
         };
         let timeout = match self.servers.reachability().is_unreachable() {

@@ -5,8 +5,8 @@ use std::time::SystemTime;
 
 use axum::extract::FromRequestParts;
 use http::request::Parts;
-use tidings_event::{Rules, Timestamp};
-use tidings_event_types::{PayloadValidatorCache, PayloadValidators};
+use tidings_event::{CurrentRules, Rules, Timestamp};
+use tidings_event_types::{PayloadValidatorCache, PayloadValidators, RuleCache};
 use tidings_timeline::{Stamper, StateView};
 use tokio::time::Instant;
 use ulid::Ulid;
@@ -17,6 +17,7 @@ use crate::backend::Backend;
 use crate::caller::Caller;
 use crate::callers::Callers;
 use crate::config::ApiConfig;
+use crate::current_rules::current_rules;
 use crate::error::ApiError;
 use crate::history::EventTimes;
 use crate::jwt_callers::JwtCallers;
@@ -27,6 +28,7 @@ use crate::permits::Permits;
 use crate::pool::Pool;
 use crate::relay_applications::RelayApplications;
 use crate::relay_callers::RelayCallers;
+use crate::relay_catalog::RelayCatalog;
 use crate::shutdown::ShutdownSignal;
 use crate::status_source::StatusSource;
 use crate::timeline::Timeline;
@@ -44,6 +46,8 @@ pub struct ApiShared {
     pub(crate) pool: Option<Arc<dyn Pool>>,
     pub(crate) status_sources: Vec<Arc<dyn StatusSource>>,
     pub(crate) payload_validators: Arc<PayloadValidatorCache>,
+    rule_cache: Arc<RuleCache>,
+    relay_catalog: Arc<RelayCatalog>,
     limits_by_address: Arc<LimitsByAddress>,
     wrong_tokens: Arc<WrongTokens>,
 }
@@ -51,12 +55,16 @@ pub struct ApiShared {
 impl ApiShared {
     /// The state of an agent that starts now.
     pub fn new() -> ApiShared {
+        let (payload_validators, rule_cache) = (Arc::default(), Arc::default());
+        let catalog = RelayCatalog::new(Arc::clone(&payload_validators), Arc::clone(&rule_cache));
         ApiShared {
             metrics: Arc::new(Metrics::default()),
             started: Instant::now(),
             pool: None,
             status_sources: Vec::new(),
-            payload_validators: Arc::default(),
+            payload_validators,
+            rule_cache,
+            relay_catalog: Arc::new(catalog),
             limits_by_address: Arc::default(),
             wrong_tokens: Arc::default(),
         }
@@ -73,6 +81,21 @@ impl ApiShared {
     /// The validators of event payloads, for other inputs that accept events from programs.
     pub fn payload_validators(&self) -> Arc<PayloadValidatorCache> {
         Arc::clone(&self.payload_validators)
+    }
+
+    /// The rules of registered types, for other readers of the timeline.
+    pub fn rule_cache(&self) -> Arc<RuleCache> {
+        Arc::clone(&self.rule_cache)
+    }
+
+    /// The rules that apply on an agent with this backend, also after they change.
+    pub fn current_rules(&self, backend: &Backend) -> Arc<dyn CurrentRules> {
+        current_rules(backend, self.rule_cache())
+    }
+
+    /// Fetches the validators and the rules on a relay.
+    pub fn relay_catalog(&self) -> Arc<RelayCatalog> {
+        Arc::clone(&self.relay_catalog)
     }
 
     /// Adds a component to `/v1/status` and `/v1/metrics`.
@@ -117,6 +140,8 @@ pub(crate) struct App {
     pub(crate) limits_by_address: Arc<LimitsByAddress>,
     pub(crate) wrong_tokens: Arc<WrongTokens>,
     payload_validators: Arc<PayloadValidatorCache>,
+    current_rules: Arc<dyn CurrentRules>,
+    pub(crate) relay_catalog: Arc<RelayCatalog>,
 }
 
 impl App {
@@ -130,6 +155,8 @@ impl App {
             relay_callers: RelayCallers::new(config.http.token.is_some()),
             relay_applications: RelayApplications::default(),
             audit_log: AuditLog::default(),
+            current_rules: shared.current_rules(&backend),
+            relay_catalog: shared.relay_catalog(),
             config,
             backend,
             metrics: Arc::clone(&shared.metrics),
@@ -165,7 +192,12 @@ impl App {
 
     /// The rules for sentences, severities, subjects and nodes that apply now.
     pub(crate) fn rules(&self) -> Rules {
-        Rules::default()
+        self.current_rules.current()
+    }
+
+    /// The same for readers that do not end.
+    pub(crate) fn current_rules(&self) -> Arc<dyn CurrentRules> {
+        Arc::clone(&self.current_rules)
     }
 
     pub(crate) fn payload_validators(&self) -> Arc<PayloadValidators> {

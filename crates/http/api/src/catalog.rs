@@ -7,24 +7,30 @@ use serde_json::{Value, json};
 use tidings_event::{NewEvent, OwnedNewEvent};
 use tidings_event_types::{
     RegisterTypeError, RegisteredType, TYPES_MAX, registered_type_records, registered_types_from,
-    type_record_name,
+    rules_record_name, type_record_name,
 };
 use tidings_gluster::Catalog;
 use tidings_timeline::StateView;
 use tracing::info;
 
 use crate::app::ServerApp;
-use crate::error::ApiError;
+use crate::error::{ApiError, excerpt};
 use crate::freshness::{read_latest_state, read_state};
 use crate::item_list::ItemList;
-use crate::propose::change_record;
+use crate::propose::change_records;
 use crate::query_parameters::QueryParameters;
 use crate::request_body::read_body;
 use crate::response::json_response;
 
-/// `GET /v1/catalog`; with `checked=true` only the types whose payloads relays have to validate.
+/// `GET /v1/catalog`; with `checked=true` only the types that relays need. Types have their rules only with `rules=true`,
+/// because relays and command lines of earlier versions reject unknown fields.
 pub(crate) async fn list(app: ServerApp, RawQuery(query): RawQuery) -> Result<Response, ApiError> {
-    let is_checked = QueryParameters::parse(query.as_deref()).first("checked") == Some("true");
+    let parameters = QueryParameters::parse(query.as_deref());
+    let is_checked = parameters.first("checked") == Some("true");
+    let with_rules = parameters.flag("rules").map_err(|value| {
+        let message = format!("rules={} is neither true nor false", excerpt(value));
+        ApiError::bad_request("flag_invalid", message)
+    })?;
     let gluster = || Catalog::get().iter().collect::<Vec<_>>();
     let list = ItemList {
         property: "Types",
@@ -33,7 +39,9 @@ pub(crate) async fn list(app: ServerApp, RawQuery(query): RawQuery) -> Result<Re
             false => vec![("Gluster", json!(gluster()))],
         },
         find: Box::new(move |view, first| {
-            find(view, first, |registered| registered.check || !is_checked)
+            find(view, first, with_rules, |registered| {
+                !is_checked || registered.check || !registered.rules.is_null()
+            })
         }),
     };
     list.respond(app, query.as_deref()).await
@@ -43,9 +51,14 @@ pub(crate) async fn list(app: ServerApp, RawQuery(query): RawQuery) -> Result<Re
 fn find(
     view: &StateView,
     first: &str,
+    with_rules: bool,
     is_wanted: impl Fn(&RegisteredType) -> bool,
 ) -> Option<(String, Value)> {
-    let mut types = registered_types_from(view, first);
+    let types = registered_types_from(view, first);
+    let mut types = types.map(|(name, registered)| match with_rules {
+        true => (name, registered.with_rules_from(view)),
+        false => (name, registered),
+    });
     let (name, found) = types.find(|(_, registered)| is_wanted(registered))?;
     Some((name.to_owned(), json!(found)))
 }
@@ -60,7 +73,7 @@ pub(crate) async fn get(
     let record = view.record(&type_record_name(&topic, &r#type));
     let found = record.and_then(|record| serde_json::from_slice(&record.value).ok());
     let found: RegisteredType = found.ok_or_else(|| not_registered(&topic, &r#type))?;
-    Ok(json_response(&json!(found)))
+    Ok(json_response(&json!(found.with_rules_from(&view))))
 }
 
 /// `PUT /v1/catalog/{topic}/{type}`.
@@ -96,17 +109,15 @@ pub(crate) async fn put(
         ..given
     };
     let record = registered.to_record()?;
+    let rules = registered.to_rules_record()?;
     let name = type_record_name(&registered.topic, &registered.r#type);
     let view = read_latest_state(&app).await?;
     if view.record(&name).is_none() && registered_type_records(&view).count >= TYPES_MAX {
         return Err(RegisterTypeError::TooMany.into());
     }
-    change(&app, &name, Some(&record)).await?;
-    info!(
-        topic = registered.topic,
-        r#type = registered.r#type,
-        "registered an event type"
-    );
+    let (topic, r#type) = (&registered.topic, &registered.r#type);
+    change(&app, topic, r#type, Some(&record), rules.as_deref()).await?;
+    info!(topic, r#type, "registered an event type");
     Ok(json_response(&json!(registered)))
 }
 
@@ -115,15 +126,25 @@ pub(crate) async fn delete(
     app: ServerApp,
     Path((topic, r#type)): Path<(String, String)>,
 ) -> Result<Response, ApiError> {
-    match change(&app, &type_record_name(&topic, &r#type), None).await? {
+    match change(&app, &topic, &r#type, None, None).await? {
         true => Ok(json_response(&json!({ "Done": true }))),
         false => Err(not_registered(&topic, &r#type)),
     }
 }
 
-/// Changes a record, and waits until this server applies the change: the client may read it next.
-async fn change(app: &ServerApp, name: &str, value: Option<&[u8]>) -> Result<bool, ApiError> {
-    let is_changed = change_record(app, name, value, "type_invalid").await?;
+/// Changes the records of a type, and waits until this server applies the change: the client may read it next.
+async fn change(
+    app: &ServerApp,
+    topic: &str,
+    r#type: &str,
+    record: Option<&[u8]>,
+    rules: Option<&[u8]>,
+) -> Result<bool, ApiError> {
+    let changes = [
+        (&*rules_record_name(topic, r#type), rules),
+        (&*type_record_name(topic, r#type), record),
+    ];
+    let is_changed = change_records(app, &changes, "type_invalid").await?;
     if is_changed {
         read_latest_state(app).await?;
     }
@@ -144,6 +165,7 @@ impl From<RegisterTypeError> for ApiError {
     fn from(error: RegisterTypeError) -> ApiError {
         let (status, code) = match error {
             RegisterTypeError::Schema { .. } => (StatusCode::BAD_REQUEST, "schema_invalid"),
+            RegisterTypeError::Rules(_) => (StatusCode::BAD_REQUEST, "rules_invalid"),
             RegisterTypeError::NothingToCheck => (StatusCode::BAD_REQUEST, "schema_missing"),
             RegisterTypeError::TooLarge { .. } => (StatusCode::PAYLOAD_TOO_LARGE, "type_too_large"),
             RegisterTypeError::TooMany => (StatusCode::INSUFFICIENT_STORAGE, "too_many_types"),

@@ -47,6 +47,7 @@ mod catalog;
 mod config;
 mod connection;
 mod cors;
+mod current_rules;
 mod digests;
 mod endless_response;
 mod error;
@@ -81,6 +82,7 @@ mod query_parameters;
 mod read_only;
 mod relay_applications;
 mod relay_callers;
+mod relay_catalog;
 mod replica;
 mod reporters;
 mod request_body;
@@ -116,11 +118,10 @@ pub use cors::{Origin, OriginError};
 pub use gluster_event::gluster_event;
 pub use gluster_settings::{GLUSTER_DENIED_HEADER, GLUSTER_SETTINGS};
 pub use openapi::openapi;
-pub use payload_validation::{
-    INVALID_PAYLOAD_CODE, payload_validators, refresh_payload_validators,
-};
+pub use payload_validation::{INVALID_PAYLOAD_CODE, payload_validators};
 pub use peer_address::TrustedProxies;
 pub use pool::{FireFailure, Pool, PoolEvent, PoolMember, RecordEvent};
+pub use relay_catalog::RelayCatalog;
 pub use server::ApiServer;
 pub use status_source::{Metric, MetricFamily, StatusSource};
 pub use timeline::{

@@ -49,18 +49,32 @@ pub(crate) async fn change_record(
     value: Option<&[u8]>,
     invalid: &'static str,
 ) -> Result<bool, ApiError> {
+    change_records(app, &[(name, value)], invalid).await
+}
+
+/// Like [`change_record`], for several records in one entry of the log. Returns the result for the last one.
+pub(crate) async fn change_records(
+    app: &App,
+    changes: &[(&str, Option<&[u8]>)],
+    invalid: &'static str,
+) -> Result<bool, ApiError> {
     let mut group = CommandGroup::new();
-    group
-        .change_record(RecordChange { name, cas: None }, value)
-        .map_err(|error| ApiError::bad_request(invalid, error.to_string()))?;
-    match propose(app, group).await?.pop() {
-        Some(CommandResult::Applied(Outcome::Done)) => Ok(true),
-        Some(CommandResult::Applied(Outcome::Rejected(rejection))) => match *rejection {
-            Rejection::NoEntry => Ok(false),
-            rejection => Err(rejection.into()),
-        },
-        other => Err(ApiError::internal(format!(
-            "unexpected result {other:?} of a change to the record {name}"
-        ))),
+    for &(name, value) in changes {
+        group
+            .change_record(RecordChange { name, cas: None }, value)
+            .map_err(|error| ApiError::bad_request(invalid, error.to_string()))?;
     }
+    let mut results = propose(app, group).await?.into_iter();
+    changes
+        .iter()
+        .try_fold(false, |_, (name, _)| match results.next() {
+            Some(CommandResult::Applied(Outcome::Done)) => Ok(true),
+            Some(CommandResult::Applied(Outcome::Rejected(rejection))) => match *rejection {
+                Rejection::NoEntry => Ok(false),
+                rejection => Err(rejection.into()),
+            },
+            other => Err(ApiError::internal(format!(
+                "unexpected result {other:?} of a change to the record {name}"
+            ))),
+        })
 }

@@ -12,7 +12,7 @@ use serde_json::json;
 use serde_json::value::RawValue;
 use tidings_access::{Grants, Permission};
 use tidings_event::{
-    DEFAULT_NAMESPACE, EventError, Expression, Filter, FrameView, Index, NamespaceSet, NewEvent,
+    DEFAULT_NAMESPACE, EventError, Filter, FrameView, Index, NamespaceSet, NewEvent, Rules,
     TopicSet, push_json_string,
 };
 use tidings_timeline::{CommandGroup, Entry, EntryChange, EntryName, Outcome, StateView};
@@ -21,7 +21,7 @@ use crate::app::{App, ServerApp};
 use crate::blocking_query::BlockingQuery;
 use crate::caller::Caller;
 use crate::error::{ApiError, excerpt};
-use crate::filter_parameters::compile_filter;
+use crate::filter_parameters::{compile_filter, parse_severity, wants_summaries};
 use crate::freshness::{Freshness, with_index_headers};
 use crate::propose::propose;
 use crate::query_parameters::QueryParameters;
@@ -176,6 +176,7 @@ pub(crate) async fn get(
         let unnamed = || view.entry(&topic, "", &key).filter(|_| given.is_none());
         named.or_else(unnamed).filter(is_visible).cloned()
     };
+    let with_summary = wants_summaries(&query)?;
     let blocking = BlockingQuery::parse(&app, &query)?;
     Freshness::parse(&query)?.wait(&app).await?;
     let view = if grants.is_unlimited() || find(&app.state()).is_some() {
@@ -192,7 +193,8 @@ pub(crate) async fn get(
     let mut response = match find(&view) {
         Some(entry) => {
             let mut body = BytesMut::new();
-            push_entry(&mut body, &entry, &entry.line())?;
+            let rules = with_summary.then(|| app.rules());
+            push_entry(&mut body, &entry, &entry.line(), rules.as_ref())?;
             body.extend_from_slice(b"\n");
             with_index_headers(&app, json_text_response(body), &view, entry.modify_index)
         }
@@ -256,7 +258,14 @@ pub(crate) async fn list(
         grants: Arc::clone(caller.grants()),
         from,
         names,
-        expression: compile_filter(&query).await?,
+        filter: Filter::new(
+            TopicSet::everything(),
+            NamespaceSet::All,
+            compile_filter(&query).await?,
+        )
+        .at_least(parse_severity(&query)?)
+        .with_rules(app.rules()),
+        with_summaries: wants_summaries(&query)?,
         entries_max: per_page.unwrap_or(most).min(most),
         bytes_max: app.config.state.page_bytes_max,
         scan_max: app.config.state.scan_entries_max.max(1),
@@ -313,7 +322,9 @@ struct Page {
     grants: Arc<Grants>,
     from: EntryName,
     names: NameFilter,
-    expression: Option<Expression>,
+    /// Selects entries by the event that changed them last.
+    filter: Filter,
+    with_summaries: bool,
     entries_max: usize,
     bytes_max: usize,
     scan_max: usize,
@@ -354,15 +365,14 @@ impl Page {
                 continue;
             }
             let line = entry.line();
-            if let Some(expression) = &self.expression
-                && !matches(expression, &line)?
-            {
+            if self.filter.reads_content() && !matches(&self.filter, &line)? {
                 continue;
             }
             if shown > 0 {
                 body.extend_from_slice(b",");
             }
-            push_entry(&mut body, entry, &line)?;
+            let rules = self.with_summaries.then(|| self.filter.rules());
+            push_entry(&mut body, entry, &line, rules)?;
             shown += 1;
         }
         body.extend_from_slice(b"]\n");
@@ -415,13 +425,18 @@ impl NameFilter {
     }
 }
 
-fn matches(expression: &Expression, line: &[u8]) -> Result<bool, ApiError> {
+fn matches(filter: &Filter, line: &[u8]) -> Result<bool, ApiError> {
     let frame = FrameView::parse(line).map_err(|_| malformed_entry())?;
-    Ok(frame.events().iter().any(|event| expression.matches(event)))
+    Ok(frame.events().iter().any(|event| filter.matches(event)))
 }
 
-/// Appends an entry as a JSON object.
-fn push_entry(out: &mut BytesMut, entry: &Entry, line: &[u8]) -> Result<(), ApiError> {
+/// Appends an entry as a JSON object; with `rules`, it has the summary of the event that changed it last.
+fn push_entry(
+    out: &mut BytesMut,
+    entry: &Entry,
+    line: &[u8],
+    rules: Option<&Rules>,
+) -> Result<(), ApiError> {
     let frame = FrameView::parse(line).map_err(|_| malformed_entry())?;
     let event = frame.events().first().ok_or_else(malformed_entry)?;
     let mut text = Vec::with_capacity(line.len() + 128);
@@ -442,6 +457,11 @@ fn push_entry(out: &mut BytesMut, entry: &Entry, line: &[u8]) -> Result<(), ApiE
         .as_bytes(),
     );
     out.extend_from_slice(event.payload().as_bytes());
+    if let Some(rules) = rules {
+        text.clear();
+        rules.push_summary_field(event, &mut text);
+        out.extend_from_slice(&text);
+    }
     out.extend_from_slice(b"}");
     Ok(())
 }

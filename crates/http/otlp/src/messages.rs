@@ -39,6 +39,10 @@ pub(crate) struct InstrumentationScope {
 pub(crate) struct LogRecord {
     #[prost(fixed64, tag = "1")]
     pub time_unix_nano: u64,
+    #[prost(int32, tag = "2")]
+    pub severity_number: i32,
+    #[prost(string, tag = "3")]
+    pub severity_text: String,
     #[prost(message, optional, tag = "5")]
     pub body: Option<AnyValue>,
     #[prost(message, repeated, tag = "6")]

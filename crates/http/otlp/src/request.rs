@@ -78,6 +78,17 @@ impl RecordTemplate {
         RecordTemplate(record.encode_to_vec())
     }
 
+    /// Adds a severity: its `SeverityNumber`, and its name.
+    pub fn with_severity(mut self, number: i32, name: &str) -> RecordTemplate {
+        let record = LogRecord {
+            severity_number: number,
+            severity_text: name.to_owned(),
+            ..LogRecord::default()
+        };
+        self.0.extend(record.encode_to_vec());
+        self
+    }
+
     /// Appends a record. The time is also its observed time, so that a repeated record has the same bytes.
     pub fn push(&self, out: &mut Vec<u8>, unix_nanos: u64, body: String) {
         let record = LogRecord {

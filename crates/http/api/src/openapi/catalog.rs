@@ -31,7 +31,12 @@ fn list() -> Value {
     let mut parameters = page_parameters().to_vec();
     parameters.push(query_parameter(
         "checked",
-        "true: return only registered types with Check.",
+        "true: return only registered types with Check; with rules=true also those with Rules.",
+        json!({ "type": "boolean" }),
+    ));
+    parameters.push(query_parameter(
+        "rules",
+        "true: types have their Rules.",
         json!({ "type": "boolean" }),
     ));
     operation["parameters"] = json!(parameters);
@@ -51,7 +56,7 @@ fn put() -> Value {
         &[
             (
                 "400",
-                "The schema is invalid (schema_invalid), or Check is set without a schema (schema_missing); the error's Message says where and why.",
+                "The schema is invalid (schema_invalid), the rules are (rules_invalid), or Check is set without a schema (schema_missing); the error's Message says where and why.",
             ),
             ("413", "The schema is too large."),
             ("503", "There is no leader; see Retry-After."),
@@ -84,6 +89,8 @@ pub(super) fn schemas() -> Value {
                 "Schema": { "type": ["object", "boolean", "null"], "description": "JSON Schema of the payloads. It must be self-contained: the server does not fetch references." },
                 "Check": { "type": "boolean", "default": false,
                     "description": "Whether to reject events whose payload does not match the schema (payload_misfit)." },
+                "Rules": { "type": ["object", "null"],
+                    "description": "How the Summary follows from an event: title, details, severity, subject and node, as texts with fields of the payload. For example {\"title\":\"Backup of {db}: failed\",\"severity\":\"error\"}. At most 4 KiB." },
             } },
     })
 }

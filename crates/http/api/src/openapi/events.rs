@@ -4,7 +4,8 @@ use serde_json::{Value, json};
 
 use super::operation::{
     json_error, json_response_of, operation, path_parameter, query_parameter, reference,
-    search_parameter, text_error, with_errors, with_token_errors,
+    search_parameter, severity_parameter, summary_parameter, text_error, with_errors,
+    with_token_errors,
 };
 
 pub(super) fn paths() -> Value {
@@ -123,6 +124,8 @@ fn stream_parameters(formats: &str) -> Vec<Value> {
             json!({ "type": "string", "maxLength": 2048 }),
         ),
         search_parameter(),
+        severity_parameter(),
+        summary_parameter(),
         query_parameter(
             "progress",
             "Send heartbeats as {\"Index\":N,\"Events\":[]}: every matching event up to frame N was sent.",
@@ -244,7 +247,8 @@ pub(super) fn schemas() -> Value {
         "Node": string(),
         "Source": string(),
         "Publisher": { "type": "string", "description": "Accessor ID of the token with which the event was published. Missing if it was the agents' own token, or none. Ignored in events to publish." },
-        "Payload": { "type": ["object", "null"] },
+        "Payload": { "type": ["object", "null"], "description": "Its field Severity or severity states the severity of the event." },
+        "Summary": reference("Summary"),
     });
     let published = event.clone();
     event["ReportKey"] = json!({ "type": ["string", "null"], "description": "Identifies what happened, so that the reports of several nodes become one event. Only on the first event of a transaction." });
@@ -256,6 +260,16 @@ pub(super) fn schemas() -> Value {
         "Event": { "type": "object",
             "required": ["Index", "Topic", "Type", "Key", "Namespace", "FilterKeys", "Id", "Time", "Node", "Source", "Payload"],
             "properties": published },
+        "Summary": { "type": "object", "required": ["Sentence", "Title", "Details", "Severity", "Subject", "Node"],
+            "description": "What the rules derive from an event. Only with summary=true. Ignored in events to publish.",
+            "properties": {
+                "Sentence": { "type": "string", "description": "Title and Details in one line, for people. Empty if no rule makes a sentence." },
+                "Title": string(),
+                "Details": { "type": "array", "items": string() },
+                "Severity": { "type": "string", "enum": ["info", "warning", "error"] },
+                "Subject": { "type": "string", "description": "Readable name of the object; the key if no rule names one." },
+                "Node": { "type": "string", "description": "The node that the event is about; may be empty." },
+            } },
         "Frame": { "type": "object",
             "description": "The events that have one index. {} is a heartbeat.",
             "properties": {

@@ -114,8 +114,26 @@ pub(super) fn search_parameter() -> Value {
     )
 }
 
+/// Selects events by their severity.
+pub(super) fn severity_parameter() -> Value {
+    query_parameter(
+        "severity",
+        "Only events of this severity or a higher one.",
+        json!({ "type": "string", "enum": ["info", "warning", "error"], "default": "info" }),
+    )
+}
+
+/// Requests what the rules derive from each event.
+pub(super) fn summary_parameter() -> Value {
+    query_parameter(
+        "summary",
+        "Add the field Summary: a readable sentence, the severity, the subject and the node.",
+        json!({ "type": "boolean", "default": false }),
+    )
+}
+
 /// The same filter as that of the event stream.
-pub(super) fn filter_parameters() -> [Value; 4] {
+pub(super) fn filter_parameters() -> [Value; 5] {
     [
         query_parameter(
             "topic",
@@ -133,6 +151,7 @@ pub(super) fn filter_parameters() -> [Value; 4] {
             json!({ "type": "string", "maxLength": 2048 }),
         ),
         search_parameter(),
+        severity_parameter(),
     ]
 }
 

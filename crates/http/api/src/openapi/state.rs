@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 
 use super::operation::{
     freshness_parameters, json_response, json_response_of, operation, path_parameter,
-    query_parameter, reference, search_parameter, with_errors, with_index_headers,
-    with_token_errors,
+    query_parameter, reference, search_parameter, severity_parameter, summary_parameter,
+    with_errors, with_index_headers, with_token_errors,
 };
 
 const NO_LEADER_TO_READ: (&str, &str) = (
@@ -75,6 +75,8 @@ fn list_entries() -> Value {
             json!({ "type": "string", "maxLength": 2048 }),
         ),
         search_parameter(),
+        severity_parameter(),
+        summary_parameter(),
     ]);
     parameters.extend(blocking_parameters());
     let operation = json!({
@@ -97,6 +99,7 @@ fn list_entries() -> Value {
 
 fn get_entry() -> Value {
     let mut parameters = entry_parameters();
+    parameters.push(summary_parameter());
     parameters.extend(blocking_parameters());
     let operation = json!({
         "operationId": "getEntry",
@@ -226,6 +229,6 @@ pub(super) fn schemas() -> Value {
             "properties": { "Topic": string(), "Namespace": string(), "Key": string(),
                 "CreateIndex": integer(), "ModifyIndex": integer(),
                 "Time": { "type": "string", "format": "date-time" },
-                "Payload": { "type": ["object", "null"] } } },
+                "Payload": { "type": ["object", "null"] }, "Summary": reference("Summary") } },
     })
 }

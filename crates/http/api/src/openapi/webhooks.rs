@@ -327,6 +327,8 @@ fn webhook_change() -> Value {
         "Topics": { "type": "array", "items": { "type": "string" }, "description": "Topic, Topic:key or *:key. Empty: all events." },
         "Namespace": { "type": "string", "default": "*" },
         "Filter": text("A CEL expression: only events for which it is true are sent."),
+        "Severity": { "type": ["string", "null"], "enum": ["info", "warning", "error", null],
+            "description": "Only events of this severity or a higher one are sent." },
         "BearerToken": text("Sent as Authorization: Bearer."),
         "Authorization": text("Sent as the header Authorization, such as ApiKey 7d1f. Replaces BearerToken. A user name and a password in Url are sent as Authorization: Basic, and are not shown."),
         "Secret": text("Signs each request, as Standard Webhooks specifies: whsec_ and 24 to 64 random bytes in base64. With the format gluster, signs GlusterFS's tokens. For NATS and Kafka, the password."),

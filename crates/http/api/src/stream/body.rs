@@ -5,10 +5,11 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use http_body::{Body, Frame};
 use thiserror::Error;
+use tidings_event::CurrentRules;
 use tokio::time::Interval;
 use tracing::error;
 
-use super::encoding::Encoding;
+use super::encoding::{Encoding, with_summaries};
 use super::request::Heartbeat;
 use super::source::{FrameSource, StreamEnd};
 use super::sse;
@@ -24,6 +25,8 @@ use crate::upstream::FollowChunk;
 pub(crate) struct StreamBody {
     source: FrameSource,
     encoding: Encoding,
+    /// The rules for the field `Summary`, if the client requests it.
+    summary_rules: Option<Arc<dyn CurrentRules>>,
     with_progress: bool,
     /// Events do not reset it, as in Nomad.
     heartbeat_timer: Interval,
@@ -73,6 +76,7 @@ impl StreamBody {
         StreamBody {
             source,
             encoding,
+            summary_rules: None,
             with_progress: heartbeat.with_progress,
             heartbeat_timer: heartbeat.timer(),
             is_heartbeat_due: false,
@@ -91,6 +95,11 @@ impl StreamBody {
         }
     }
 
+    /// Adds the field `Summary` to each event.
+    pub(crate) fn add_summaries(&mut self, rules: Arc<dyn CurrentRules>) {
+        self.summary_rules = Some(rules);
+    }
+
     fn heartbeat(&self) -> Bytes {
         if self.with_progress {
             self.encoding.progress(self.source.considered())
@@ -100,10 +109,17 @@ impl StreamBody {
     }
 
     fn encode(&self, chunk: FollowChunk) -> Result<Bytes, StreamBroken> {
+        let summarized = |lines: Bytes| match &self.summary_rules {
+            Some(rules) => with_summaries(&lines, &rules.current()),
+            None => Ok(lines),
+        };
+        let encoding = self.encoding;
         let encoded = match chunk {
-            FollowChunk::Marker(line) => Ok(self.encoding.encode_marker(line)),
-            FollowChunk::State(lines) => self.encoding.encode_state(lines),
-            FollowChunk::Frames(lines) => self.encoding.encode_frames(lines),
+            FollowChunk::Marker(line) => Ok(encoding.encode_marker(line)),
+            FollowChunk::State(lines) => summarized(lines).and_then(|it| encoding.encode_state(it)),
+            FollowChunk::Frames(lines) => {
+                summarized(lines).and_then(|it| encoding.encode_frames(it))
+            }
         };
         encoded.map_err(|source| {
             error!(error = %source, "closing a stream: a frame is malformed");

@@ -1,5 +1,5 @@
 use bytes::{BufMut, Bytes, BytesMut};
-use tidings_event::{EventView, FrameError, FrameView, HEARTBEAT, Index, to_cloudevent};
+use tidings_event::{EventView, FrameError, FrameView, HEARTBEAT, Index, Rules, to_cloudevent};
 
 use super::request::{Format, Transport};
 use super::sse;
@@ -114,6 +114,15 @@ impl Encoding {
 /// A line with the last frame that a stream has considered, without newline.
 pub(crate) fn progress_line(considered: Index) -> String {
     format!("{{\"Index\":{considered},\"Events\":[]}}")
+}
+
+/// The lines of frames with the field `Summary` in each event.
+pub(crate) fn with_summaries(lines: &[u8], rules: &Rules) -> Result<Bytes, FrameError> {
+    let mut out = BytesMut::with_capacity(lines.len() + lines.len() / 2);
+    for line in split_lines(lines) {
+        push_line(&mut out, None, &rules.with_summaries(line)?);
+    }
+    Ok(out.freeze())
 }
 
 fn cloudevent(event: &EventView<'_>) -> Option<Vec<u8>> {

@@ -73,6 +73,8 @@ async fn open(
     let request = StreamRequest::parse(app, query, transport, resume_after, caller).await?;
     let heartbeat = request.heartbeat;
     let format = request.format.unwrap_or(Format::Frames);
+    request.check_format(format)?;
+    let confirming_headers = request.confirming_headers();
     let encoding = Encoding::new(transport, format, heartbeat.with_progress);
     let client = LimitedCaller::new(&caller.identity().accessor, parts.extensions.get());
     // A snapshot has no position before its end, and the beginning is the same for the next connection.
@@ -84,6 +86,9 @@ async fn open(
     let source = source::open(app, request.follow, client).await?;
     let timeline = app.backend.timeline_id();
     let mut body = StreamBody::new(app, source, encoding, heartbeat, caller.revocation());
+    if request.with_summaries {
+        body.add_summaries(app.current_rules());
+    }
     if transport == Transport::Sse && has_position {
         body.begin_with_position();
     }
@@ -98,6 +103,7 @@ async fn open(
     // As in Nomad, although the stream is never compressed.
     headers.insert(header::VARY, HeaderValue::from_static("Accept-Encoding"));
     set_timeline_header(headers, timeline);
+    headers.extend(confirming_headers);
     // Stops proxies from buffering events.
     headers.insert("x-accel-buffering", HeaderValue::from_static("no"));
     Ok(response)

@@ -1,8 +1,8 @@
 use std::time::Duration;
 
-use http::StatusCode;
+use http::{HeaderMap, HeaderValue, StatusCode};
 use sha2::{Digest as _, Sha256};
-use tidings_event::{Filter, Index, NamespaceSet};
+use tidings_event::{Filter, Index, NamespaceSet, Severity};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
 use super::nomad_topics::check_nomad_topics;
@@ -10,7 +10,7 @@ use crate::app::App;
 use crate::backend::Backend;
 use crate::caller::Caller;
 use crate::error::{ApiError, excerpt};
-use crate::filter_parameters::{compile_filter, parse_topics};
+use crate::filter_parameters::{compile_filter, parse_severity, parse_topics, wants_summaries};
 use crate::query_parameters::QueryParameters;
 use crate::upstream::{FollowRequest, FollowStart};
 use tidings_go_format::{GoDuration, parse_int};
@@ -61,6 +61,8 @@ pub(crate) struct StreamRequest {
     /// `None` if the client names none.
     pub(crate) format: Option<Format>,
     pub(crate) heartbeat: Heartbeat,
+    /// Whether each event gets the field `Summary`.
+    pub(crate) with_summaries: bool,
 }
 
 impl StreamRequest {
@@ -114,12 +116,20 @@ impl StreamRequest {
         let with_progress = parse_flag(&query, "progress")?;
         let strict = parse_flag(&query, "strict")?;
         let interval = parse_heartbeat(&query, config.heartbeat)?;
+        let severity = parse_severity(&query)?;
+        let with_summaries = wants_summaries(&query)?;
         let namespaces = NamespaceSet::parse(query.first("namespace"));
         let expression = compile_filter(&query).await?;
         let text = expression.as_ref().map(|it| it.text().to_owned());
+        let filter = Filter::new(topics, namespaces, expression).at_least(severity);
+        if let Backend::Relay(upstream) = &app.backend
+            && (with_summaries || severity > Severity::Info || query.get("search").is_some())
+        {
+            app.relay_catalog.refresh_for_stream(upstream).await;
+        }
         Ok(StreamRequest {
             follow: FollowRequest {
-                filter: caller.limit(Filter::new(topics, namespaces, expression)),
+                filter: caller.limit(filter.with_current_rules(app.current_rules())),
                 topics: query.all("topic").map(str::to_owned).collect(),
                 namespace: query.first("namespace").map(str::to_owned),
                 expression: text,
@@ -133,7 +143,35 @@ impl StreamRequest {
                 interval,
                 with_progress,
             },
+            with_summaries,
         })
+    }
+
+    /// Checks that the events of a format can have what the client requests.
+    pub(crate) fn check_format(&self, format: Format) -> Result<(), ApiError> {
+        if self.with_summaries && matches!(format, Format::CloudEvents | Format::Gluster) {
+            return Err(ApiError::bad_request(
+                "summary_invalid",
+                "the formats cloudevents and gluster have no field for a summary: remove summary=true, or use format=frame",
+            ));
+        }
+        Ok(())
+    }
+
+    /// The headers that confirm `severity` and `summary`. Earlier versions ignore both parameters without an error.
+    pub(crate) fn confirming_headers(&self) -> HeaderMap {
+        let mut headers = HeaderMap::new();
+        let severity = self.follow.filter.severity();
+        if severity > Severity::Info {
+            headers.insert(
+                "x-tidings-severity",
+                HeaderValue::from_static(severity.as_str()),
+            );
+        }
+        if self.with_summaries {
+            headers.insert("x-tidings-summary", HeaderValue::from_static("true"));
+        }
+        headers
     }
 }
 

@@ -90,6 +90,9 @@ async fn open(
         upgrade.set_selected_protocol(HeaderValue::from_static(subprotocol.name));
     }
     let format = request.format.or(subprotocol.map(|chosen| chosen.format));
+    let format = format.unwrap_or(Format::Events);
+    request.check_format(format)?;
+    let confirming_headers = request.confirming_headers();
     let source = source::open(&app, request.follow, client).await?;
     let timeline = app.backend.timeline_id();
     let config = &app.config.stream;
@@ -104,7 +107,8 @@ async fn open(
             app,
             socket,
             source,
-            format: format.unwrap_or(Format::Events),
+            format,
+            with_summaries: request.with_summaries,
             heartbeat: request.heartbeat,
             caller,
         };
@@ -113,6 +117,7 @@ async fn open(
         drop(open);
     });
     set_timeline_header(response.headers_mut(), timeline);
+    response.headers_mut().extend(confirming_headers);
     Ok(response)
 }
 
@@ -122,6 +127,8 @@ struct WebSocketStream {
     socket: WebSocket,
     source: FrameSource,
     format: Format,
+    /// Whether each event gets the field `Summary`.
+    with_summaries: bool,
     heartbeat: Heartbeat,
     caller: Caller,
 }
@@ -234,6 +241,10 @@ impl WebSocketStream {
             let length = split_lines(&rest).next().map_or(0, <[u8]>::len);
             let line = rest.split_to((length + 1).min(rest.len())).slice(..length);
             match self.format {
+                Format::Frames if self.with_summaries => {
+                    let line = self.app.rules().with_summaries(&line);
+                    self.feed(line.map_err(SendError::Frame)?.into()).await?;
+                }
                 Format::Frames => self.feed(line).await?,
                 Format::Gluster => self.feed_gluster(&line, with_progress).await?,
                 Format::Events | Format::CloudEvents => self.feed_events(line).await?,
@@ -270,6 +281,11 @@ impl WebSocketStream {
             if self.format == Format::CloudEvents {
                 events
                     .map(|event| Bytes::from(to_cloudevent(event)))
+                    .collect()
+            } else if self.with_summaries {
+                let rules = self.app.rules();
+                events
+                    .map(|event| Bytes::from(rules.event_with_summary(event)))
                     .collect()
             } else {
                 events
