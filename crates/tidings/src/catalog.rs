@@ -52,7 +52,7 @@ pub async fn run(args: CatalogArgs, client: Client) -> anyhow::Result<ExitCode> 
     match args.verb {
         None => search(args.search, &client).await,
         Some(CatalogVerb::List(args)) => search(args, &client).await,
-        Some(CatalogVerb::Register(args)) => register::register(args, &client).await,
+        Some(CatalogVerb::Register(args)) => register::register(*args, &client).await,
         Some(CatalogVerb::Remove(args)) => register::remove(args, &client).await,
     }
 }
@@ -93,7 +93,7 @@ async fn registered_types(client: &Client) -> Result<Vec<RegisteredType>, Client
     struct Answer {
         types: Vec<RegisteredType>,
     }
-    let answer = client.catalog().await?;
+    let answer = client.catalog_with_rules().await?;
     let answer: Answer = serde_json::from_value(answer).unwrap_or_default();
     Ok(answer.types)
 }
@@ -146,6 +146,7 @@ impl CatalogEntry<'_> {
                 "means": event_type.means,
                 "schema": event_type.schema,
                 "check": event_type.check,
+                "rules": event_type.rules,
             }),
         }
     }
@@ -176,10 +177,18 @@ fn render_registered(event_type: &RegisteredType, terminal: TerminalStyle) -> St
         (_, true) => "must match this schema",
         (_, false) => "described by this schema, but not checked",
     };
-    for (name, value) in [
-        ("topic", &*printable(&event_type.topic)),
-        ("payload", payload),
-    ] {
+    let rules = event_type.rules.as_object().into_iter().flatten();
+    let rules = rules.map(|(name, rule)| {
+        let text = rule
+            .as_str()
+            .map_or_else(|| rule.to_string(), str::to_owned);
+        (name.as_str(), text)
+    });
+    let rows = [("topic", event_type.topic.clone())]
+        .into_iter()
+        .chain(rules);
+    for (name, value) in rows.chain([("payload", payload.to_owned())]) {
+        let (name, value) = (printable(name), printable(&value));
         let name = terminal.paint(Style::Dim, &format!("{name:<11}"));
         // Writing to a String cannot fail.
         let _ = writeln!(text, "  {name}  {value}");
@@ -267,6 +276,7 @@ mod tests {
             means: "One more.".to_owned(),
             schema: json!({ "type": "object" }),
             check: true,
+            rules: json!({ "severity": "warning" }),
         }];
         assert_eq!(
             render_all(&find("pe*tach*", &registered)),
@@ -295,6 +305,7 @@ mod tests {
             "Attached\n\
              One more.\n\
              \x20 topic        Peers\n\
+             \x20 severity     warning\n\
              \x20 payload      must match this schema\n\
              {\n  \"type\": \"object\"\n}\n"
         );

@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use clap::Args;
 use serde_json::{Map, Value};
 use tidings_client::{Emitter, Transaction};
-use tidings_event::OwnedNewEvent;
+use tidings_event::{OwnedNewEvent, Severity};
 use tidings_gluster::{GlusterEvent, TextLineError};
 use tokio::net::UnixStream;
 use ulid::Ulid;
@@ -17,6 +17,7 @@ use crate::failure::UsageError;
 use crate::output::{self, Format, OutputArgs};
 use crate::printable::printable;
 use crate::publish::SPOOLED;
+use crate::stated_severity::with_severity;
 
 /// After this time without an agent, a notice says so.
 const NOTICE_DELAY: Duration = Duration::from_millis(300);
@@ -34,6 +35,9 @@ pub struct EmitArgs {
     /// Fields of the payload; the value of the first one is also the event's key, unless one is given
     #[arg(value_name = "NAME=VALUE")]
     pub values: Vec<String>,
+    /// Severity of the event: info, warning or error; becomes the field Severity of the payload
+    #[arg(long, value_name = "LEVEL")]
+    pub severity: Option<Severity>,
     /// Unix socket of the agent [env: TIDINGS_SOCKET] [default: /run/tidings/events.sock]
     #[arg(long, value_name = "PATH")]
     pub socket: Option<PathBuf>,
@@ -45,7 +49,10 @@ pub struct EmitArgs {
 }
 
 pub async fn run(args: EmitArgs) -> anyhow::Result<ExitCode> {
-    let event = LocalEvent::parse(&args.name, &args.values)?;
+    let mut event = LocalEvent::parse(&args.name, &args.values)?;
+    if let Some(severity) = args.severity {
+        event.set_severity(severity)?;
+    }
     let socket = args.socket.unwrap_or_else(Emitter::socket_from_env);
     let mut emitter = Emitter::new(&socket, Duration::from_secs(args.retry));
     let emit = async {
@@ -95,6 +102,16 @@ enum LocalEvent {
 }
 
 impl LocalEvent {
+    fn set_severity(&mut self, severity: Severity) -> Result<(), UsageError> {
+        let LocalEvent::Other(event) = self else {
+            return Err(UsageError::new(
+                "the severity of a GlusterFS event follows from its type: leave out --severity",
+            ));
+        };
+        event.payload = with_severity(&event.payload, severity)?;
+        Ok(())
+    }
+
     fn parse(name: &str, values: &[String]) -> Result<LocalEvent, UsageError> {
         let mut pairs = Vec::new();
         for value in values {

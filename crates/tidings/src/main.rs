@@ -44,6 +44,7 @@ mod server;
 mod snapshot;
 mod start;
 mod state;
+mod stated_severity;
 mod status;
 mod stream;
 mod table;

@@ -7,7 +7,7 @@ use anyhow::Context as _;
 use clap::Args;
 use serde_json::value::RawValue;
 use tidings_client::{Client, ClientConfig, Transaction};
-use tidings_event::OwnedNewEvent;
+use tidings_event::{OwnedNewEvent, Severity};
 use tidings_text_file::{plain_syntax, read, read_from};
 use ulid::Ulid;
 
@@ -16,6 +16,7 @@ use crate::interrupt::Interrupt;
 use crate::output::{self, Format, OutputArgs};
 use crate::printable::printable;
 use crate::publish_lines;
+use crate::stated_severity::with_severity;
 
 /// How long to retry a single event, which a person waits for.
 const RETRY_TIME_ONE: Duration = Duration::from_secs(5);
@@ -55,6 +56,9 @@ pub struct PublishArgs {
         allow_hyphen_values = true
     )]
     pub payload: Option<String>,
+    /// Severity of the event: info, warning or error; becomes the field Severity of the payload
+    #[arg(long, value_name = "LEVEL", conflicts_with = "ndjson")]
+    pub severity: Option<Severity>,
     /// Additional key that subscribers can select the event by (repeatable)
     #[arg(long = "filter-key", value_name = "KEY", conflicts_with = "ndjson")]
     pub filter_keys: Vec<String>,
@@ -136,6 +140,9 @@ fn build_event(args: PublishArgs, namespace: Option<&str>) -> anyhow::Result<Own
     event.id = Some(args.id.unwrap_or_else(|| Ulid::generate().to_string()));
     if let Some(payload) = &args.payload {
         event.payload = read_payload(payload)?;
+    }
+    if let Some(severity) = args.severity {
+        event.payload = with_severity(&event.payload, severity)?;
     }
     Ok(event)
 }

@@ -12,13 +12,23 @@ impl Client {
     /// # Errors
     /// The agent does not respond, or rejects the request.
     pub async fn catalog(&self) -> Result<Value, ClientError> {
-        self.item_list(&["v1", "catalog"], "Types").await
+        self.item_list(&["v1", "catalog"], &[], "Types").await
     }
 
-    /// Registers an event type, or replaces its registration.
+    /// Like [`Client::catalog`], but types also have their `Rules`.
     ///
     /// # Errors
-    /// [`ClientError::Refused`] with the code `schema_invalid`: the schema is invalid.
+    /// The agent does not respond, or rejects the request.
+    pub async fn catalog_with_rules(&self) -> Result<Value, ClientError> {
+        let query = [("rules", "true")];
+        self.item_list(&["v1", "catalog"], &query, "Types").await
+    }
+
+    /// Registers an event type, or replaces its registration: `{"Means":…,"Schema":…,"Check":…,"Rules":…}`.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] with the code `schema_invalid` or `rules_invalid`. An agent of a version without rules
+    /// rejects them with `type_invalid`.
     pub async fn register_type(
         &self,
         topic: &str,

@@ -18,11 +18,12 @@ impl Client {
     pub(crate) async fn item_list(
         &self,
         path: &[&str],
+        query: &[(&str, &str)],
         property: &str,
     ) -> Result<Value, ClientError> {
-        let (mut list, mut next) = self.item_page(path, None).await?;
+        let (mut list, mut next) = self.item_page(path, query, None).await?;
         while let Some(token) = next {
-            let (mut page, after) = self.item_page(path, Some(&token)).await?;
+            let (mut page, after) = self.item_page(path, query, Some(&token)).await?;
             let items = page.get_mut(property).and_then(Value::as_array_mut);
             let all = list.get_mut(property).and_then(Value::as_array_mut);
             if let (Some(all), Some(items)) = (all, items) {
@@ -37,9 +38,11 @@ impl Client {
     async fn item_page(
         &self,
         path: &[&str],
+        query: &[(&str, &str)],
         token: Option<&str>,
     ) -> Result<(Value, Option<String>), ClientError> {
-        let mut query = vec![("per_page", PAGE_ITEMS)];
+        let mut query = query.to_vec();
+        query.push(("per_page", PAGE_ITEMS));
         query.extend(token.map(|token| ("next_token", token)));
         let query = &query;
         let ask = |server: ServerClient| async move {

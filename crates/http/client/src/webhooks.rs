@@ -17,7 +17,7 @@ impl Client {
     /// # Errors
     /// The agent does not respond, or rejects the request.
     pub async fn webhooks(&self) -> Result<Value, ClientError> {
-        self.item_list(&["v1", "webhooks"], "Webhooks").await
+        self.item_list(&["v1", "webhooks"], &[], "Webhooks").await
     }
 
     /// Returns a webhook by its name or URL.
@@ -79,7 +79,8 @@ impl Client {
     /// # Errors
     /// As [`webhooks`](Client::webhooks).
     pub async fn deliveries(&self) -> Result<Value, ClientError> {
-        self.item_list(&["v1", "deliveries"], "Deliveries").await
+        self.item_list(&["v1", "deliveries"], &[], "Deliveries")
+            .await
     }
 
     /// Lists the last attempts to send events to a webhook, the newest first. With `failed`, only those that failed.

@@ -7,6 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, ValueEnum};
 use serde_json::{Map, Value, json};
+use tidings_event::Severity;
 
 use crate::random_key::random_key;
 use crate::time_span::parse_millis;
@@ -23,6 +24,9 @@ pub struct DeliveryArgs {
     /// Send only events that match this CEL expression; '' removes the filter
     #[arg(long, value_name = "EXPRESSION")]
     pub filter: Option<String>,
+    /// Send only events of this severity or a higher one: warning or error; info sends all
+    #[arg(long, value_name = "LEVEL")]
+    pub severity: Option<Severity>,
     /// Format of the requests
     #[arg(long, value_enum, value_name = "FORMAT")]
     pub format: Option<BodyFormat>,
@@ -139,6 +143,7 @@ impl DeliveryArgs {
         add("Topics", non_empty(&self.topics));
         add("Namespace", self.namespace.as_deref().map(Value::from));
         add("Filter", self.filter.as_deref().map(or_null));
+        add("Severity", self.severity.map(|it| it.as_str().into()));
         let template = read_secret(self.template.as_deref())?;
         let format = self
             .format

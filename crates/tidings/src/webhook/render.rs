@@ -73,6 +73,7 @@ pub fn one(webhook: &Value, terminal: TerminalStyle) -> String {
         ("Topics", "topics"),
         ("Namespace", "namespace"),
         ("Filter", "filter"),
+        ("Severity", "severity"),
         ("BearerToken", "bearer token"),
         ("Authorization", "authorization"),
         ("Secret", "secret"),
