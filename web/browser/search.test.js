@@ -100,35 +100,97 @@ test("an exact field accepts a topic in another case, and an empty list leads to
   await page.done();
 });
 
-test("the page searches the events of a server that cannot, and shows its progress", async () => {
-  await publish([{ Topic: "Deep", Type: "Needle", Key: "first" }, ...numberedEvents("Deep", 2500)]);
+test("the page shows the progress of a long search", async () => {
+  await publish([{ Topic: "Deep", Type: "Needle", Key: "first" }]);
+  const last = await publish(numberedEvents("Deep", 500));
   const page = await openPage(browser, "/?topic=Deep");
   await isLive(page);
-  // As servers of earlier versions.
-  await page.route(/\/v1\/.*search%28/, (route) =>
-    route.fulfill({ status: 400, json: { Error: { Code: "filter_invalid", Message: "the filter calls search" } } }),
-  );
-  // The server answers all requests for older events only when the test says so.
+  // The server reaches its time limit in the first request, and answers the next one only when the test says so.
   let proceed;
   const permitted = new Promise((resolve) => {
     proceed = resolve;
   });
-  await page.route(/\/v1\/history\?.*before=/, async (route) => {
-    await permitted;
-    await route.fallback();
+  await page.route(/\/v1\/history\?.*needle/, async (route) => {
+    if (route.request().url().includes("before=")) return permitted.then(() => route.fallback());
+    return route.fulfill({ json: { Oldest: 1, Newest: last, From: last - 99, To: last, Frames: [], More: true } });
   });
   await page.getByLabel("Search", { exact: true }).fill("needle");
   await page.getByText(/^Searching older events, \d+% done, at index [\d,]+…$/).waitFor();
   proceed();
   await listed(page, "first");
   await page.getByText(/^Searching older events/).waitFor({ state: "detached" });
-  await page.getByText(", search not applied").waitFor();
-  // New events are searched as well.
+  await page.done();
+});
+
+test("the server decides what a search for whole words finds", async () => {
   await publish([
-    { Topic: "Deep", Type: "Needle", Key: "last" },
-    { Topic: "Deep", Type: "Hay", Key: "no" },
+    { Topic: "Memory", Type: "Told", Key: "killed", Payload: { reason: "OOM Killed" } },
+    { Topic: "Memory", Type: "Told", Key: "fine", Payload: { oom_killed: false, app: "chatroom" } },
   ]);
-  await listed(page, "last,first");
+  const page = await openPage(browser, "/?topic=Memory&search=OOM");
+  await listed(page, "fine,killed");
+  await page.getByLabel("Search", { exact: true }).fill("exact:OOM");
+  await listed(page, "killed");
+  await page.getByText("with OOM in a value, as a whole word, in this case").waitFor();
+  const highlighted = () => page.evaluate(() => [...CSS.highlights.get("search")].map(String).join());
+  await waitUntil("the word is highlighted", async () => (await highlighted()) === "OOM");
+  await page.done();
+});
+
+test("lines show the server's sentence, severity and node, and filters find them", async () => {
+  const allocation = (Key, NodeName, ClientStatus) => ({
+    Topic: "Allocation",
+    Type: "AllocationUpdated",
+    Key,
+    Payload: { Allocation: { ID: Key, Name: "web.app[0]", JobID: "web", NodeName, ClientStatus } },
+  });
+  await publish([allocation("a1", "worker-1", "failed"), allocation("a2", "worker-17", "running")]);
+  const page = await openPage(browser, "/?topic=Allocation");
+  await isLive(page);
+  // These come from the stream.
+  await publish([allocation("a3", "worker-1-a", "failed"), allocation("a4", "worker-1", "running")]);
+  await listed(page, "a4,a3,a2,a1");
+  const failed = page.locator('.line:visible[data-severity="error"]');
+  assert.deepEqual(await failed.locator(".node").allTextContents(), ["worker-1-a", "worker-1"]);
+  for (const sentence of await failed.locator(".summary").allTextContents()) {
+    assert.match(sentence, /^Allocation web\.app\[0\]: failed/);
+  }
+  await page.getByRole("option", { name: /Error:.*a1/ }).click();
+  await page.getByRole("definition").filter({ hasText: "web.app[0]" }).waitFor();
+  await page.getByRole("button", { name: "Filter by affected node" }).click();
+  await listed(page, "a4,a1");
+  assert.equal(await page.getByLabel("Node", { exact: true }).inputValue(), "worker-1");
+  await page.getByLabel("Search", { exact: true }).fill("severity:error");
+  await listed(page, "a1");
+  await page.done();
+});
+
+test("an empty list says why the filter could not be evaluated", async () => {
+  await publish([{ Topic: "Sized", Type: "Told", Payload: { size: "7" } }]);
+  const page = await openPage(browser, `/?topic=Sized&filter=${encodeURIComponent("Payload.size > 6")}`);
+  await page.getByRole("alert").filter({ hasText: "size" }).waitFor();
+  await page.done();
+});
+
+test("a range of typed times has exactly its events, also late ones", async () => {
+  const yesterday = new Date(Date.now() - 86_400_000).toISOString().slice(0, 10);
+  const at = (Key, time) => ({ Topic: "Late", Type: "Told", Key, Time: `${yesterday}T${time}Z` });
+  await publish([at("first", "14:00:00"), at("early", "13:59:59.999999"), at("end", "14:30:00")]);
+  await publish([{ Topic: "Late", Type: "Told", Key: "now" }, at("late", "14:29:59.999999")]);
+  const page = await openPage(browser, "/?topic=Late");
+  await isLive(page);
+  const goTo = async (text) => {
+    await page.getByLabel("Go to").fill(text);
+    await page.keyboard.press("Enter");
+  };
+  await goTo("yesterday 14:00..14:30");
+  await listed(page, "late,first");
+  await page.getByText("Complete", { exact: true }).waitFor();
+  await goTo("yesterday 14:30..");
+  await listed(page, "now,end");
+  await isLive(page);
+  await publish([at("before", "14:10:00"), at("after", "14:40:00")]);
+  await listed(page, "after,now,end");
   await page.done();
 });
 

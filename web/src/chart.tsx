@@ -9,7 +9,6 @@ import { Legend } from "./legend";
 import { formatDateTime, formatMoment, type Moment, type MomentRange } from "./moment";
 import { countListed, formatCount, formatShortCount, type Step, topicTotals } from "./rates";
 import { SPANS, type Span } from "./route";
-import { parseSearch } from "./search";
 import { useSteps } from "./use-steps";
 
 const TIME_LABELS = 4;
@@ -37,7 +36,7 @@ export function Chart({ api, feed, filter, at, span, onSpan, onTopics, onTime, o
   /** Whether a selected topic is too rare for the server to name it among all others. */
   const [isRare, setRare] = useState(false);
   // Count all topics, so that the legend also offers those that the filter excludes.
-  const { steps: counted, isSearched } = useSteps(api, isRare ? filter : { ...filter, topics: [] }, span, at);
+  const counted = useSteps(api, isRare ? filter : { ...filter, topics: [] }, span, at);
   /** The step under the pointer. */
   const [hovered, setHovered] = useState<number>();
   /** The step where the user began to select a range. */
@@ -62,8 +61,6 @@ export function Chart({ api, feed, filter, at, span, onSpan, onTopics, onTime, o
   const total = (step ? [sums[hovered!] ?? 0] : sums).reduce((sum, count) => sum + count, 0);
   const isExact = (step ? [step] : steps).every((step) => step.isExact);
   const stepMs = steps[0] ? steps[0].until.getTime() - steps[0].from.getTime() : 1000;
-  // A server of an earlier version cannot search payloads.
-  const isUnsearched = !isSearched && parseSearch(filter.search).some(({ field }) => field === undefined);
   const when = step ? `from ${shortTime(step.from, stepMs)}` : hasStart ? "in this range" : `in ${span}`;
   /** The first and last step that a click would select. */
   const marked = hovered === undefined ? undefined : [hovered, pressed ?? hovered].sort((one, other) => one - other);
@@ -113,7 +110,6 @@ export function Chart({ api, feed, filter, at, span, onSpan, onTopics, onTime, o
             {formatShortCount(total)}
           </b>{" "}
           {when}
-          {isUnsearched && ", search not applied"}
         </span>
         <Legend counts={new Map(step ? topicTotals([step]) : all)} selected={filter.topics} onTopics={onTopics} />
         <fieldset class="spans" aria-label="Time span">

@@ -36,6 +36,19 @@ export function fieldCondition(field: string, value: string, isExcluded: boolean
   return `${field} ${isExcluded ? "!=" : "=="} ${JSON.stringify(value)}`;
 }
 
+/** A condition of a filter: a field contains a text, in upper or lower case. */
+export function containsCondition(field: string, text: string): string {
+  const pattern = `(?i)${text.replace(/[\\.+*?()|[\]{}^$#&~-]/g, "\\$&")}`;
+  return `${field}.matches(${JSON.stringify(pattern)})`;
+}
+
+/** A condition of a filter: the event is about this node, or was sent by it. */
+export function nodeCondition(node: string): string {
+  // A search cannot have quotes within quotes.
+  if (node.includes('"')) return fieldCondition("Node", node, false);
+  return `search(${JSON.stringify(`exact:node:"${node}"`)})`;
+}
+
 /** Adds a condition to an expression. */
 export function addCondition(expression: string, condition: string): string {
   const before = expression.trim();

@@ -7,11 +7,10 @@ import { addCondition, fieldCondition, payloadCondition } from "./condition";
 import { CopyButton } from "./copy";
 import { curlOfEvent } from "./curl";
 import { escapeInvisible, truncate } from "./escape";
-import { eventRef, type Frame, type TimelineEvent } from "./event";
+import { describe, eventRef, type Frame, storedJson, type TimelineEvent } from "./event";
 import { type Filter, filterParameters, NO_FILTER } from "./filter";
 import { Json } from "./json";
 import { formatDateTime, formatTime } from "./moment";
-import { describe, summaryOf } from "./summary";
 
 /** Frames of a key's history in one request. */
 const KEY_FRAMES = 20;
@@ -45,7 +44,7 @@ export function Detail({ api, reference, expression, onOpen, onFilter, onSurroun
 
   useEffect(() => {
     const abort = new AbortController();
-    const parameters = new URLSearchParams({ after: `${index - 1}`, limit: "1", namespace: "*" });
+    const parameters = new URLSearchParams({ after: `${index - 1}`, limit: "1", namespace: "*", summary: "true" });
     (async () => {
       const { body: page } = await api.getExact<Page>("/v1/history", parameters, abort.signal);
       const found = page.Frames[0];
@@ -70,9 +69,9 @@ export function Detail({ api, reference, expression, onOpen, onFilter, onSurroun
       {typeof frame === "string" && <p class="notice">{frame}</p>}
       {event && isLoaded && (
         <>
-          {summaryOf(event) && <p class="sentence">{describe(event, 2000)}</p>}
+          {event.Summary?.Sentence && <p class="sentence">{describe(event, 2000)}</p>}
           <p class="tools">
-            <CopyButton label="Copy JSON" text={() => JSON.stringify(event, null, 2)} />
+            <CopyButton label="Copy JSON" text={() => storedJson(event)} />
             <CopyButton label="Copy curl" text={() => curlOfEvent(event, api.hasToken)} />
             <button type="button" onClick={() => onSurrounding(event.Index)}>
               Surrounding events
@@ -137,13 +136,31 @@ function Fields({ event, onFilter, onCondition }: ConditionProps & Pick<Props, "
         </dd>
       </>
     );
+  /** A field of the summary. Its filter is optional. */
+  const derived = (name: string, value: string, filter?: () => void) => (
+    <>
+      <dt>{name}</dt>
+      <dd>
+        {truncate(value, 500)}
+        {filter && (
+          <button type="button" class="link only" onClick={filter} aria-label={`Filter by ${name.toLowerCase()}`}>
+            filter
+          </button>
+        )}
+      </dd>
+    </>
+  );
+  const { Severity = "info", Subject = "", Node = "" } = event.Summary ?? {};
   return (
     <dl class="event-fields">
       {field("Topic", { topics: [event.Topic] })}
       {field("Type")}
       {field("Key", { key: event.Key })}
+      {Subject !== "" && Subject !== event.Key && derived("Subject", Subject)}
+      {Severity !== "info" && derived("Severity", Severity, () => onCondition(`search("severity:${Severity}")`))}
       <dt>Time</dt>
       <dd title={event.Time}>{`${formatDateTime(event.Time)}${/\.\d+/.exec(event.Time)?.[0] ?? ""}`}</dd>
+      {Node !== "" && Node !== event.Node && derived("Affected node", Node, () => onFilter({ node: Node }))}
       {field("Node", { node: event.Node })}
       {field("Namespace", { namespace: event.Namespace })}
       {field("Source")}
@@ -199,6 +216,7 @@ function Line({ event, time, text, isCurrent, onOpen }: LineProps): JSX.Element 
       <button
         type="button"
         data-colour={colourOf(event.Topic)}
+        data-severity={event.Summary?.Severity}
         aria-current={isCurrent ? "true" : undefined}
         onClick={() => onOpen(eventRef(event))}
       >
@@ -238,6 +256,7 @@ function KeyHistory({
       key: event.Key,
       namespace: event.Namespace,
     });
+    parameters.set("summary", "true");
     parameters.set("before", `${next}`);
     parameters.set("limit", `${KEY_FRAMES}`);
     api

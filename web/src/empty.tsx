@@ -29,6 +29,11 @@ export function EmptyList({ feed, filter, navigate }: Props): JSX.Element | null
   return (
     <div class="empty">
       <h2>No events match</h2>
+      {feed.notice !== "" && (
+        <p class="notice" role="alert">
+          {truncate(feed.notice, 1000)}
+        </p>
+      )}
       {exact.length > 0 && (
         <p>
           Topic, key and node must be exact.{" "}

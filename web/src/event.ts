@@ -1,6 +1,17 @@
 import { truncate } from "./escape";
 import { ExactNumber } from "./exact";
 
+/** What the server derives from an event or an entry by the rules of its source. */
+export interface Summary {
+  /** Empty if no rule describes the event. */
+  Sentence: string;
+  Severity: "info" | "warning" | "error";
+  /** Readable name of the object: `web.app[0]`. */
+  Subject: string;
+  /** The node that the event is about. Empty if there is none. */
+  Node: string;
+}
+
 /** An event as the API returns it. */
 export interface TimelineEvent {
   Index: number;
@@ -14,6 +25,8 @@ export interface TimelineEvent {
   Node: string;
   Source: string;
   Payload: Record<string, unknown> | null;
+  /** With `summary=true`, unless the server is of an earlier version. */
+  Summary?: Summary;
 }
 
 /** The events under one index. */
@@ -39,6 +52,17 @@ export function rowsOf(frame: Frame, bytes: number): Row[] {
 /** Identifies an event by its index and ID: `4711.01KAN…`. */
 export function eventRef(event: TimelineEvent): string {
   return `${event.Index}.${event.Id}`;
+}
+
+/** The JSON of an event or an entry as it is stored, without its summary. */
+export function storedJson(event: Pick<TimelineEvent, "Summary">): string {
+  return JSON.stringify({ ...event, Summary: undefined }, null, 2);
+}
+
+/** Describes an event on one line: `Deployment of web: successful · app: 1 of 1 healthy`. If the server has no sentence
+ * for it, this is the beginning of its payload. */
+export function describe({ Summary, Payload }: Pick<TimelineEvent, "Summary" | "Payload">, max = 200): string {
+  return Summary?.Sentence ? truncate(Summary.Sentence, max) : summarize(Payload, max);
 }
 
 /** Formats a payload as one line of about `max` characters: `port 8080 · version 7`. Stops there, so that the cost does

@@ -4,9 +4,9 @@ import { parseExact } from "./exact";
 import { type Filter, NO_FILTER } from "./filter";
 import { FilteredEvents } from "./filtered-events";
 import { readLines } from "./lines";
-import type { Moment, MomentRange } from "./moment";
+import { isIndex, type Moment, type MomentRange } from "./moment";
 import { Rows } from "./rows";
-import { matcherOf, parseSearch, precheckOf } from "./search";
+import { highlightsOf, parseSearch } from "./search";
 
 /** A page of `GET /v1/history`. */
 interface Page {
@@ -15,6 +15,9 @@ interface Page {
   From: number;
   To: number;
   Frames: Frame[];
+  /** Whether further frames in the direction of the request can match. A server of an earlier version does not say. */
+  More?: boolean;
+  Notice?: string;
 }
 
 export type FeedStatus =
@@ -30,8 +33,6 @@ export type FeedStatus =
   | "rejected";
 
 const PAGE_FRAMES = 200;
-/** Size of a page whose events the feed searches itself: the server's maximum. */
-const SEARCHED_PAGE_FRAMES = 1000;
 /** When the list is behind by more frames than this, it restarts at the newest event instead of catching up. */
 const LAG_FRAMES_MAX = 20_000;
 const HEARTBEAT_S = 5;
@@ -58,19 +59,21 @@ export class Feed {
   isLoadingOlder = false;
   /** Whether the list stays at the newest event, and drops the oldest ones when it is full. */
   isFollowing = true;
-  /** The searched words, in lower case. */
-  words: string[] = [];
+  /** Patterns of the searched words. */
+  highlights: RegExp[] = [];
+  /** Why the server could not evaluate the filter for some events. */
+  notice = "";
 
   private readonly api: Api;
   private readonly onChange: () => void;
   private events: FilteredEvents;
-  /** Whether an event has the searched words. Without a search, this is `undefined`. */
-  private hasWords: ((event: TimelineEvent) => boolean) | undefined;
-  /** Whether a page, as JSON text, can have events with the searched words. */
-  private canMatch: (json: string) => boolean = () => true;
   /** Parses JSON. Rounds large numbers, unless the search is for such a number. */
   private parse: (json: string) => unknown = JSON.parse;
   private range: MomentRange = { from: "", until: "" };
+  /** The ends of the range that are times, as parameters of the history. */
+  private times: { since?: Moment; until?: Moment } = {};
+  /** Whether the range ends at a time that has passed. Its last frame is then the newest one of the first page. */
+  private hasEnded = false;
   /** The first and last frame in the range. */
   private first = 0;
   private last = Infinity;
@@ -90,10 +93,7 @@ export class Feed {
   /** Shows the events before a moment, or, if it is empty, the newest events and all that follow. */
   async open(filter: Filter, at: Moment): Promise<void> {
     this.events = new FilteredEvents(this.api, filter);
-    const terms = parseSearch(filter.search);
-    this.hasWords = terms.length > 0 ? matcherOf(terms) : undefined;
-    this.words = terms.filter(({ isExcluded }) => !isExcluded).map(({ text }) => text.toLowerCase());
-    this.canMatch = precheckOf(terms);
+    this.highlights = highlightsOf(parseSearch(filter.search));
     this.parse = /\d{16}/.test(filter.search) ? parseExact : JSON.parse;
     this.range = { from: filter.from, until: filter.until };
     this.isFollowing = at === "";
@@ -105,11 +105,6 @@ export class Feed {
     this.isFollowing = true;
     if (this.status === "detached" || this.status === "rejected") await this.load("");
     else this.onChange();
-  }
-
-  /** Whether an event matches the search. `undefined` if every event from the server does. */
-  private get matches(): ((event: TimelineEvent) => boolean) | undefined {
-    return this.events.isSearched ? undefined : this.hasWords;
   }
 
   close(): void {
@@ -180,14 +175,16 @@ export class Feed {
     let wait = RETRY_MS_MIN;
     if (this.status !== "disconnected") this.status = "loading";
     this.problem = "";
+    this.notice = "";
+    this.setRange(at, signal);
     this.onChange();
+    const end = this.last === Infinity ? "" : pageEnd(`${this.last}`);
+    const hasRange = this.range.from !== "" || this.range.until !== "";
     for (;;) {
       try {
-        await this.resolveRange(at, signal);
-        const end = this.last === Infinity ? "" : pageEnd(`${this.last}`);
         let page = await this.fetchPage("before", at === "" ? end : pageEnd(at), signal);
         // A moment outside of the range has no events to show: show the end of the range.
-        const isOutside = page.To < page.From && (this.first > 0 || end !== "");
+        const isOutside = hasRange && (page.To < page.From || (page.Frames.length === 0 && page.From <= page.Oldest));
         if (isOutside && at !== "") page = await this.fetchPage("before", end, signal);
         this.rows = new Rows();
         this.rows.addNewer(rowsOfPage(page));
@@ -207,25 +204,16 @@ export class Feed {
     }
   }
 
-  /** Finds the first and last frame of the range, which may be given as times. */
-  private async resolveRange(at: Moment, signal: AbortSignal): Promise<void> {
+  /** Applies the range, whose ends are indexes or times. */
+  private setRange(at: Moment, signal: AbortSignal): void {
     const { from, until } = this.range;
-    this.first = 0;
-    this.last = Infinity;
-    const one = async (direction: "before" | "after", moment: Moment): Promise<Page> => {
-      const parameters = new URLSearchParams({ namespace: "*", [direction]: moment, limit: "1" });
-      return (await this.api.get<Page>("/v1/history", parameters, signal)).body;
-    };
-    const isIndex = (moment: Moment) => /^\d+$/.test(moment);
-    const wait = isIndex(until) ? 0 : Date.parse(until) - Date.now();
-    const first = from === "" ? 0 : isIndex(from) ? Number(from) : one("after", from).then((page) => page.From);
-    const last =
-      until === "" || wait > 0
-        ? Infinity
-        : isIndex(until)
-          ? Number(until)
-          : one("before", until).then((page) => page.To);
-    [this.first, this.last] = await Promise.all([first, last]);
+    this.first = isIndex(from) ? Number(from) : 0;
+    this.last = isIndex(until) ? Number(until) : Infinity;
+    this.times = {};
+    if (from !== "" && !isIndex(from)) this.times.since = from;
+    if (until !== "" && !isIndex(until)) this.times.until = until;
+    const wait = Date.parse(this.times.until ?? "") - Date.now();
+    this.hasEnded = wait <= 0;
     // A range that ends in the future is live until then.
     if (wait > 0 && wait < TIMER_MS_MAX) void sleep(wait, signal).then(() => signal.aborted || this.endRange(at));
   }
@@ -307,7 +295,13 @@ export class Feed {
 
   /** Streams events over one connection, until it is lost. */
   private async stream(signal: AbortSignal, onConnected: () => void): Promise<void> {
-    const parameters = { last_index: `${this.to}`, strict: "true", progress: "true", heartbeat: `${HEARTBEAT_S}s` };
+    const parameters = {
+      last_index: `${this.to}`,
+      strict: "true",
+      progress: "true",
+      heartbeat: `${HEARTBEAT_S}s`,
+      summary: "true",
+    };
     const silence = new AbortController();
     const both = AbortSignal.any([signal, silence.signal]);
     let lastData = performance.now();
@@ -336,7 +330,7 @@ export class Feed {
   private receive(line: string): void {
     const frame = this.parse(line) as Partial<Frame>;
     if (frame.Index === undefined || frame.Events === undefined) return;
-    if (this.matches) frame.Events = frame.Events.filter(this.matches);
+    frame.Events = this.withinTimes(frame.Events);
     if (frame.Index > this.last) {
       this.detach(this.last);
       return;
@@ -364,23 +358,28 @@ export class Feed {
   }
 
   private async fetchPage(direction: "before" | "after", moment: Moment, signal: AbortSignal): Promise<Page> {
-    const parameters: Record<string, string> = { limit: `${this.matches ? SEARCHED_PAGE_FRAMES : PAGE_FRAMES}` };
+    const parameters: Record<string, string> = { limit: `${PAGE_FRAMES}`, summary: "true", ...this.times };
     if (moment !== "") parameters[direction] = moment;
     const response = await this.events.get("/v1/history", parameters, signal);
-    const body = this.parsePage(await response.text());
+    const body = this.parse(await response.text()) as Page;
     this.checkTimeline(response.headers);
+    this.notice ||= body.Notice ?? "";
+    if (this.hasEnded && this.last === Infinity) this.last = body.Newest;
+    if (body.More === false) Object.assign(body, direction === "before" ? { From: body.Oldest } : { To: body.Newest });
+    for (const frame of body.Frames) frame.Events = this.withinTimes(frame.Events);
     const page = this.clampToRange(body);
     this.newest = Math.max(this.newest, page.Newest);
     return page;
   }
 
-  private parsePage(json: string): Page {
-    if (!this.matches) return this.parse(json) as Page;
-    // Without its frames, a page is short.
-    const start = this.canMatch(json) ? undefined : /^[^[]*"Frames":\[/.exec(json)?.[0];
-    const page = this.parse(start === undefined ? json : `${start}]}`) as Page;
-    for (const frame of page.Frames) frame.Events = frame.Events.filter(this.matches);
-    return page;
+  /** The events within the times of the range. Streams have others too, and so do pages of servers of earlier versions. */
+  private withinTimes(events: TimelineEvent[]): TimelineEvent[] {
+    const { since = "", until = "" } = this.times;
+    if (since === "" && until === "") return events;
+    // A comparison with a missing end is false.
+    return events.filter(
+      ({ Time }) => !(Date.parse(Time) < Date.parse(since) || Date.parse(Time) >= Date.parse(until)),
+    );
   }
 
   private clampToRange(page: Page): Page {
@@ -417,7 +416,7 @@ export class Feed {
 
 /** The `before` parameter of a page that ends with the event at an index, or with the last event before a time. */
 function pageEnd(moment: Moment): Moment {
-  return /^\d+$/.test(moment) ? `${Number(moment) + 1}` : moment;
+  return isIndex(moment) ? `${Number(moment) + 1}` : moment;
 }
 
 function messageOf(error: unknown): string {

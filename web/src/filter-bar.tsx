@@ -4,9 +4,9 @@ import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { findTopic } from "./colour";
 import { truncate } from "./escape";
 import { type Filter, joinTopics, NO_FILTER, splitTopics } from "./filter";
-import { formatDateTime, type Moment, parseMoment, parseRange } from "./moment";
+import { formatDateTime, isIndex, type Moment, parseMoment, parseRange } from "./moment";
 import type { Navigate } from "./route";
-import { parseSearch, type Term } from "./search";
+import { describeTerm, parseSearch, type Term } from "./search";
 
 /** The search applies when the user has typed nothing for this long. */
 const TYPING_PAUSE_MS = 300;
@@ -33,7 +33,9 @@ export function FilterBar({ filter, at, navigate }: Props): JSX.Element {
     const isSame = text("at") === shownMoment(at);
     const moment = isSame ? at : range || text("at") === "" ? "" : parseMoment(text("at"), new Date());
     if (moment === undefined) {
-      setProblem("Invalid time or index. Examples: 10:32, 2h, 2026-11-22 10:32, 4711, 10:00..10:40.");
+      setProblem(
+        "Invalid time, index or range. Examples: 10:32, 2h, yesterday, 2026-11-22 10:32, 4711, 10:00..10:40 (the earlier time first).",
+      );
       return;
     }
     setProblem("");
@@ -165,8 +167,7 @@ function Understood({ filter, navigate }: Omit<Props, "at">): JSX.Element | null
           title="Remove this from the search"
           onClick={() => navigate({ filter: { ...filter, search: without(term) } })}
         >
-          ✕ {term.isExcluded ? "without" : "with"} <b>{truncate(term.text, 40)}</b>{" "}
-          {term.field ? `in the ${term.field}` : "anywhere"}
+          ✕ {term.isExcluded ? "without" : "with"} <b>{truncate(term.text, 40)}</b> {describeTerm(term)}
         </button>
       ))}
       {topics.map(({ topic, search }) => (
@@ -216,5 +217,5 @@ function Field({ name, label, value, placeholder, resetOn, onLeave }: FieldProps
 
 /** The value of the field "Go to" for the top of the list. */
 function shownMoment(at: Moment): string {
-  return at === "" || /^\d+$/.test(at) ? at : formatDateTime(at);
+  return at === "" || isIndex(at) ? at : formatDateTime(at);
 }

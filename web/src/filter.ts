@@ -1,5 +1,5 @@
+import { nodeCondition } from "./condition";
 import type { Moment } from "./moment";
-import { conditionsOf, parseSearch } from "./search";
 
 /** Selects events of the timeline. */
 export interface Filter {
@@ -9,6 +9,7 @@ export interface Filter {
   key: string;
   /** Empty: all namespaces. */
   namespace: string;
+  /** The node that events are about, or that sent them. */
   node: string;
   expression: string;
   /** The first and last moment of the range. Empty: no limit. */
@@ -27,9 +28,8 @@ export const NO_FILTER: Filter = {
   until: "",
 };
 
-/** The filter as query parameters of the event stream and the history, without the range. If the server cannot search,
- * they include only a part of the search. */
-export function filterParameters(filter: Filter, canSearch = true): URLSearchParams {
+/** The filter as query parameters of the event stream and the history, without the range. */
+export function filterParameters(filter: Filter): URLSearchParams {
   const parameters = new URLSearchParams();
   const conditions: string[] = [];
   const { topics, key } = filter;
@@ -41,12 +41,10 @@ export function filterParameters(filter: Filter, canSearch = true): URLSearchPar
   if (topics.length === 0 && suffix !== "") parameters.append("topic", `*${suffix}`);
   if (hasCondition) conditions.push(`(Key == ${JSON.stringify(key)} || ${JSON.stringify(key)} in FilterKeys)`);
   parameters.set("namespace", filter.namespace || "*");
-  if (filter.node !== "") conditions.push(`Node == ${JSON.stringify(filter.node)}`);
+  if (filter.node !== "") conditions.push(nodeCondition(filter.node));
   const expression = filter.expression.trim();
-  const terms = parseSearch(filter.search);
-  if (!canSearch) conditions.push(...conditionsOf(terms, expression));
   // Servers of earlier versions would ignore the parameter `search`, but reject this.
-  else if (terms.length > 0) conditions.push(`search(${JSON.stringify(filter.search)})`);
+  if (filter.search.trim() !== "") conditions.push(`search(${JSON.stringify(filter.search)})`);
   if (expression !== "") conditions.push(conditions.length > 0 ? `(${expression})` : expression);
   if (conditions.length > 0) parameters.set("filter", conditions.join(" && "));
   return parameters;

@@ -1,22 +1,19 @@
 /** The name of the highlight in the style sheet. */
 const NAME = "search";
 
-/** Highlights words in elements that contain only text. The document does not change, since the browser draws the
- * highlight. `words` are in lower case. */
-export function highlight(elements: Iterable<Element>, words: string[]): void {
+/** Highlights the matches of patterns in elements that contain only text. The document does not change, since the browser
+ * draws the highlight. */
+export function highlight(elements: Iterable<Element>, patterns: RegExp[]): void {
   // Old browsers cannot do this.
   if (!("highlights" in CSS)) return;
   const ranges: Range[] = [];
-  for (const element of words.length > 0 ? elements : []) {
-    const node = element.firstChild;
-    const text = node?.nodeValue?.toLowerCase() ?? "";
-    // The lower case of a few letters is longer.
-    if (node === null || text.length !== node.nodeValue?.length) continue;
-    for (const word of words) {
-      for (let at = text.indexOf(word); at >= 0; at = text.indexOf(word, at + word.length)) {
+  for (const { firstChild: node } of patterns.length > 0 ? elements : []) {
+    if (!node?.nodeValue) continue;
+    for (const pattern of patterns) {
+      for (const { index, 0: found } of node.nodeValue.matchAll(pattern)) {
         const range = new Range();
-        range.setStart(node, at);
-        range.setEnd(node, at + word.length);
+        range.setStart(node, index);
+        range.setEnd(node, index + found.length);
         ranges.push(range);
       }
     }

@@ -1,10 +1,9 @@
 import { colourOf } from "./colour";
 import { truncate } from "./escape";
-import { eventRef, type Row } from "./event";
+import { describe, eventRef, type Row } from "./event";
 import type { Feed } from "./feed";
 import { highlight } from "./highlight";
 import { formatDateTime, formatTime } from "./moment";
-import { describe, summaryOf } from "./summary";
 
 /** Lines that are rendered above and below the visible ones, for smooth scrolling. */
 const OVERSCAN_LINES = 6;
@@ -159,7 +158,7 @@ export class EventList {
     }
     for (const line of this.lines) if (!used.has(line)) line.element.hidden = true;
     this.describeActive();
-    highlight(this.sizer.querySelectorAll(".line:not([hidden]) > span:not(.time)"), feed.words);
+    highlight(this.sizer.querySelectorAll(".line:not([hidden]) > span:not(.time)"), feed.highlights);
     if (rows.length - top - count < LOAD_AHEAD_LINES) void feed.loadOlder();
     if (!feed.isFollowing && top < LOAD_AHEAD_LINES) void feed.loadNewer();
   }
@@ -189,13 +188,14 @@ export class EventList {
     const { event } = row;
     element.id = `line-${number}`;
     element.dataset.colour = `${colourOf(event.Topic)}`;
+    element.dataset.severity = event.Summary?.Severity ?? "info";
     element.setAttribute("aria-selected", `${eventRef(row.event) === this.open}`);
     cells.time.textContent = formatTime(event.Time);
     cells.time.title = `${formatDateTime(event.Time)} · index ${event.Index}`;
     cells.topic.textContent = truncate(event.Topic, 64);
     cells.type.textContent = truncate(event.Type, 64);
     cells.key.textContent = truncate(event.Key, 128);
-    cells.node.textContent = truncate(summaryOf(event)?.node ?? event.Node, 64);
+    cells.node.textContent = truncate(event.Summary?.Node ?? event.Node, 64);
     cells.summary.textContent = describe(event);
   }
 

@@ -1,29 +1,21 @@
+import { parseEnd, parseTime } from "./typed-time";
+
 /** A position on the timeline: an index, or a time in RFC 3339, as `GET /v1/history` accepts it. */
 export type Moment = string;
 
-const SPAN = /^-?\s*(\d+(?:\.\d+)?)\s*(s|m|h|d)(?:\s+ago)?$/i;
-const CLOCK = /^(\d{1,2}):(\d{2})(?::(\d{2}))?$/;
-const MILLIS: Record<string, number> = { s: 1e3, m: 6e4, h: 36e5, d: 864e5 };
+/** Whether a moment is an index. */
+export function isIndex(moment: Moment): boolean {
+  return /^\d+$/.test(moment);
+}
 
-/** Parses what a user enters: `4711`, `10:32`, `2h` (ago) or `2026-11-22 10:32`. Times are in the browser's time
- * zone. */
+/** Parses what a user enters: an index such as `4711`, or a time such as `10:32`, `2h` (ago) or `yesterday`. */
 export function parseMoment(text: string, now: Date): Moment | undefined {
   const given = text.trim();
-  if (/^\d+$/.test(given)) return given.replace(/^0+(?=\d)/, "");
-  const span = SPAN.exec(given);
-  if (span) return new Date(now.getTime() - Number(span[1]) * MILLIS[span[2]!.toLowerCase()]!).toISOString();
-  const clock = CLOCK.exec(given);
-  if (clock) {
-    const time = new Date(now);
-    time.setHours(Number(clock[1]), Number(clock[2]), Number(clock[3] ?? 0), 0);
-    // A time later than now means yesterday.
-    if (time > now) time.setDate(time.getDate() - 1);
-    return Number.isNaN(time.getTime()) ? undefined : time.toISOString();
-  }
-  if (!/^\d{4}-\d{2}-\d{2}/.test(given)) return undefined;
-  const day = /^\d{4}-\d{2}-\d{2}$/.test(given);
-  const time = new Date(day ? `${given}T00:00:00` : given.replace(" ", "T"));
-  return Number.isNaN(time.getTime()) ? undefined : time.toISOString();
+  return isIndex(given) ? given.replace(/^0+(?=\d)/, "") : momentAt(parseTime(given, now.getTime()));
+}
+
+function momentAt(time: number | undefined): Moment | undefined {
+  return time === undefined ? undefined : new Date(time).toISOString();
 }
 
 /** A range of the timeline. Empty limits are open. */
@@ -33,15 +25,15 @@ export interface MomentRange {
 }
 
 /** Parses two moments with `..` or a dash between them: `10:00..10:40`, `2h..`. Returns undefined if the text is not a
- * range, or one of its moments is invalid. */
+ * range, one of its moments is invalid, or it ends before it begins. */
 export function parseRange(text: string, now: Date): MomentRange | undefined {
   const parts = text.split(/\.\.|–|\s-\s/);
   if (parts.length !== 2 || parts.every((part) => part.trim() === "")) return undefined;
   const [from, until] = parts.map((part) => (part.trim() === "" ? "" : parseMoment(part, now)));
   if (from === undefined || until === undefined) return undefined;
-  // At ten o'clock, the end of `9:00..11:00` is today, not yesterday.
-  const isClock = CLOCK.test(parts[1]!.trim());
-  return { from, until: isClock && until < from ? new Date(Date.parse(until) + MILLIS.d!).toISOString() : until };
+  if (from === "" || until === "" || isIndex(from) || isIndex(until)) return { from, until };
+  const end = momentAt(parseEnd(parts[1]!, parts[0]!, now.getTime()))!;
+  return Date.parse(from) < Date.parse(end) ? { from, until: end } : undefined;
 }
 
 const pad2 = (number: number) => String(number).padStart(2, "0");

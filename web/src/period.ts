@@ -1,6 +1,6 @@
 import type { Api } from "./api";
 import type { Frame } from "./event";
-import type { Moment, MomentRange } from "./moment";
+import { isIndex, type Moment, type MomentRange } from "./moment";
 import type { Span } from "./route";
 
 /** The time that the chart shows, in steps of equal length. Step 0 begins in 1970. */
@@ -66,7 +66,7 @@ export class PeriodFinder {
   /** The time of a moment, or of the event at an index. `undefined` without one. */
   private async timeOf(moment: Moment, signal: AbortSignal): Promise<number | undefined> {
     if (moment === "") return undefined;
-    if (!/^\d+$/.test(moment)) return Date.parse(moment);
+    if (!isIndex(moment)) return Date.parse(moment);
     const known = this.times.get(moment);
     if (known !== undefined) return known;
     const parameters = new URLSearchParams({ after: `${Math.max(0, Number(moment) - 1)}`, limit: "1", namespace: "*" });

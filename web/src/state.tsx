@@ -3,23 +3,22 @@ import { useEffect, useState } from "preact/hooks";
 
 import type { Api } from "./api";
 import { colourOf } from "./colour";
+import { containsCondition } from "./condition";
 import { CopyButton } from "./copy";
 import { curlOfEntry } from "./curl";
 import { truncate } from "./escape";
-import type { TimelineEvent } from "./event";
+import { describe, storedJson, type TimelineEvent } from "./event";
 import { NO_FILTER } from "./filter";
 import { Json } from "./json";
 import { formatDateTime, formatDuration } from "./moment";
 import { usePolling } from "./polling";
 import { formatCount } from "./rates";
 import type { Route } from "./route";
-import { containsCondition } from "./search";
-import { describe } from "./summary";
 import { PolledContent } from "./table";
 
 const PAGE_ENTRIES = 200;
 
-type Entry = Pick<TimelineEvent, "Topic" | "Namespace" | "Key" | "Time" | "Payload"> & {
+type Entry = Pick<TimelineEvent, "Topic" | "Namespace" | "Key" | "Time" | "Payload" | "Summary"> & {
   CreateIndex: number;
   ModifyIndex: number;
 };
@@ -78,7 +77,7 @@ function Entries({ api, topic, route, navigate }: Props & { topic: string }): JS
   const [problem, setProblem] = useState("");
 
   const load = async (token: string, signal?: AbortSignal) => {
-    const parameters = new URLSearchParams({ namespace: "*", per_page: `${PAGE_ENTRIES}` });
+    const parameters = new URLSearchParams({ namespace: "*", per_page: `${PAGE_ENTRIES}`, summary: "true" });
     if (search !== "") parameters.set("filter", containsCondition("Key", search));
     if (token !== "") parameters.set("next_token", token);
     try {
@@ -123,7 +122,7 @@ function Entries({ api, topic, route, navigate }: Props & { topic: string }): JS
                 {entry.Namespace !== "" && entry.Namespace !== "default" && (
                   <span class="faint">{truncate(entry.Namespace, 64)}</span>
                 )}
-                <span class="summary">{describe({ ...entry, Type: "", Node: "", Source: "" }, 160)}</span>
+                <span class="summary">{describe(entry, 160)}</span>
                 <span class="faint" title={formatDateTime(entry.Time)}>
                   {formatDuration(Date.now() - Date.parse(entry.Time))}
                 </span>
@@ -132,7 +131,7 @@ function Entries({ api, topic, route, navigate }: Props & { topic: string }): JS
                 <div class="expanded">
                   <Json value={entry.Payload} />
                   <p class="tools">
-                    <CopyButton label="Copy JSON" text={() => JSON.stringify(entry, null, 2)} />
+                    <CopyButton label="Copy JSON" text={() => storedJson(entry)} />
                     <CopyButton label="Copy curl" text={() => curlOfEntry(entry, api.hasToken)} />
                   </p>
                   <p class="faint">

@@ -13,7 +13,7 @@ import { periodOfRange, STEPS } from "./period";
 import { countListed, formatShortCount, topicTotals } from "./rates";
 import { HOME, parseRoute, urlOf } from "./route";
 import { BYTES_MAX, ROWS_MAX, Rows } from "./rows";
-import { parseSearch } from "./search";
+import { describeTerm, highlightsOf, parseSearch } from "./search";
 
 describe("untrusted text", () => {
   test("invisible characters are escaped", () => {
@@ -49,9 +49,9 @@ describe("untrusted text", () => {
 });
 
 describe("filters and URLs", () => {
-  const query = (part: Partial<typeof NO_FILTER>, canSearch = true) =>
+  const query = (part: Partial<typeof NO_FILTER>) =>
     decodeURIComponent(
-      filterParameters({ ...NO_FILTER, ...part }, canSearch)
+      filterParameters({ ...NO_FILTER, ...part })
         .toString()
         .replaceAll("+", " "),
     );
@@ -69,23 +69,9 @@ describe("filters and URLs", () => {
 
   test("the server gets the search", () => {
     expect(query({ search: 'deploy "a b"', node: "n1", expression: "x || y" })).toBe(
-      'namespace=*&filter=Node == "n1" && search("deploy \\"a b\\"") && (x || y)',
+      'namespace=*&filter=search("exact:node:\\"n1\\"") && search("deploy \\"a b\\"") && (x || y)',
     );
-    expect(query({ search: '""' })).toBe("namespace=*");
-  });
-
-  test("a server that cannot search gets the conditions that it can check", () => {
-    expect(query({ search: "deploy" }, false)).toBe("namespace=*");
-    expect(query({ search: "deploy key:web.1 -type:Sample", node: "n1" }, false)).toBe(
-      'namespace=*&filter=Node == "n1" && Key.matches("(?i)web\\\\.1") && !Type.matches("(?i)Sample")',
-    );
-    // The server limits the number of patterns.
-    expect(
-      query(
-        { search: "key:a key:b", expression: 'Key.matches("x|y") || Type.matches("z") || Node.matches("")' },
-        false,
-      ),
-    ).toBe('namespace=*&filter=Key.matches("(?i)a") && (Key.matches("x|y") || Type.matches("z") || Node.matches(""))');
+    expect(query({ search: " " })).toBe("namespace=*");
   });
 
   test("topics survive a round trip through the input field", () => {
@@ -131,6 +117,31 @@ describe("search", () => {
       ["web:1", false],
       ["-", false],
     ]);
+  });
+
+  test("terms say where and how they must occur", () => {
+    const terms = parseSearch("a word:b -Value:case:c exact:d word:key:e exact:node:f subject:g severity:error word:");
+    expect(terms.map((term) => `${term.text} ${describeTerm(term)}`)).toEqual([
+      "a anywhere",
+      "b anywhere, as a whole word",
+      "c in a value, in this case",
+      "d in a value, as a whole word, in this case",
+      "e in the key, as a whole word",
+      "f as the node",
+      "g in the subject",
+      "error or a higher severity",
+      "word: anywhere",
+    ]);
+  });
+
+  test.each([
+    ["oom", ["OOM", "oom", "oom"]],
+    ["word:oom", ["OOM", "oom"]],
+    ["exact:OOM", ["OOM"]],
+    ["app[0] -oom severity:error", ["app[0]"]],
+  ])("%s highlights only its matches", (search, found) => {
+    const text = "web.app[0]: error: OOM in chatroom, oom_killed";
+    expect(highlightsOf(parseSearch(search)).flatMap((pattern) => text.match(pattern) ?? [])).toEqual(found);
   });
 });
 
@@ -202,7 +213,7 @@ describe("times", () => {
     ["10:30", local(2026, 10, 21, 10, 30)],
     ["2h", local(2026, 10, 22, 8, 0)],
     ["30m ago", local(2026, 10, 22, 9, 30)],
-    ["2026-11-20", local(2026, 10, 20, 0, 0)],
+    ["yesterday", local(2026, 10, 21, 0, 0)],
     ["2026-11-20 07:15", local(2026, 10, 20, 7, 15)],
     ["2026-11-20T07:15:00Z", "2026-11-20T07:15:00.000Z"],
     ["soon", undefined],

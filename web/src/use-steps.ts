@@ -13,18 +13,15 @@ const REFRESH_MS = 2000;
 /** Longest time between two requests for a period in the past, whose numbers are not final. */
 const PAST_REFRESH_MS_MAX = 60_000;
 
-/** The steps of the period that belongs to the list, and whether the server has applied the search to them. They are updated
- * while events can arrive. */
-export function useSteps(api: Api, filter: Filter, span: Span, at: Moment): { steps: Step[]; isSearched: boolean } {
+/** The steps of the period that belongs to the list. They are updated while events can arrive. */
+export function useSteps(api: Api, filter: Filter, span: Span, at: Moment): Step[] {
   const [steps, setSteps] = useState<Step[]>([]);
-  const [isSearched, setSearched] = useState(true);
   // An equal filter must not start the effect again.
   const wanted = JSON.stringify(filter);
   useEffect(() => {
     const abort = new AbortController();
     const filter = JSON.parse(wanted) as Filter;
-    const events = new FilteredEvents(api, filter);
-    const rates = new RateHistory(events);
+    const rates = new RateHistory(new FilteredEvents(api, filter));
     const periods = new PeriodFinder(api, span, filter, at);
     let timer = 0;
     let pastWait = REFRESH_MS;
@@ -36,7 +33,6 @@ export function useSteps(api: Api, filter: Filter, span: Span, at: Moment): { st
           const period = await periods.find(now, abort.signal);
           const isFinal = await rates.refresh(period, now, abort.signal);
           setSteps(rates.chart());
-          setSearched(events.isSearched);
           if (isFinal) return;
           const isPast = (period.last + 1) * period.stepMs <= now;
           if (isPast) pastWait = Math.min(2 * pastWait, PAST_REFRESH_MS_MAX);
@@ -53,5 +49,5 @@ export function useSteps(api: Api, filter: Filter, span: Span, at: Moment): { st
       clearTimeout(timer);
     };
   }, [api, wanted, span, at]);
-  return { steps, isSearched };
+  return steps;
 }
