@@ -74,6 +74,8 @@ type Recorded struct {
 	Time                        time.Time
 	Node, Source                string
 	Payload                     json.RawMessage
+	// Summary is nil unless it was requested.
+	Summary *Summary `json:",omitempty"`
 }
 
 // Subscription selects the events to follow.
@@ -86,6 +88,10 @@ type Subscription struct {
 	Filter string
 	// Namespace of the events. If empty, that of the client; "*" selects all namespaces.
 	Namespace string
+	// Severity selects events of this severity or a higher one. If empty, all.
+	Severity Severity
+	// Summaries requests the Summary of each event.
+	Summaries bool
 }
 
 // Place is a position on the timeline.
@@ -113,12 +119,21 @@ func (client *Client) Publish(ctx context.Context, events ...Event) (index uint6
 	if err != nil {
 		return 0, err
 	}
+	err = client.call(ctx, 0, func(attempt *attempt) (err error) {
+		index, err = client.publish(attempt, body)
+		return err
+	})
+	return index, err
+}
+
+// call repeats a request until an agent executes or rejects it. workTime is how long the agent may work on it.
+func (client *Client) call(ctx context.Context, workTime time.Duration, try func(*attempt) error) error {
 	agents, failures, timeouts := client.agents(), 0, 0
 	began, limit := time.Now(), firstAttemptTime(ctx, agents)
-	err = retry(ctx, agents, func() (bool, error) {
-		attempt := client.newAttempt(ctx, limit<<min(timeouts/agents, attemptDoublingsMax))
+	return retry(ctx, agents, func() (bool, error) {
+		attempt := client.newAttempt(ctx, workTime+limit<<min(timeouts/agents, attemptDoublingsMax))
 		defer attempt.end()
-		index, err = client.publish(attempt, body)
+		err := try(attempt)
 		if err == nil || errors.As(err, new(*Refused)) {
 			return true, err
 		}
@@ -133,7 +148,6 @@ func (client *Client) Publish(ctx context.Context, events ...Event) (index uint6
 		}
 		return failures >= agents, err
 	})
-	return index, err
 }
 
 // publish sends events once.
@@ -203,7 +217,8 @@ func (client *Client) Subscribe(ctx context.Context, subscription Subscription) 
 // follow reads one stream until it ends, and advances place.
 func (client *Client) follow(attempt *attempt, subscription Subscription, place *Place, timeline *string, onFrame func(Frame) bool) error {
 	defer attempt.end()
-	response, err := client.send(attempt, http.MethodGet, "/v1/event/stream?"+subscription.query(*place), nil)
+	query := subscription.query(*place)
+	response, err := client.send(attempt, http.MethodGet, "/v1/event/stream?"+query.Encode(), nil)
 	if err != nil {
 		return err
 	}
@@ -213,6 +228,12 @@ func (client *Client) follow(attempt *attempt, subscription Subscription, place 
 		return fmt.Errorf("%w: %s", ErrGone, errorOf(response))
 	case status != http.StatusOK:
 		return errorOf(response)
+	}
+	// An agent confirms these parameters in headers. One of an earlier version ignores them.
+	for _, name := range []string{"severity", "summary"} {
+		if query.Has(name) && response.Header.Get("X-Tidings-"+name) == "" {
+			return tooOld("apply " + name + " to a stream")
+		}
 	}
 	found := response.Header.Get("X-Tidings-Timeline")
 	if *timeline != "" && found != "" && found != *timeline {
@@ -244,7 +265,7 @@ func (client *Client) follow(attempt *attempt, subscription Subscription, place 
 	}
 }
 
-func (subscription *Subscription) query(place Place) string {
+func (subscription *Subscription) query(place Place) url.Values {
 	query := url.Values{"progress": {"true"}, "heartbeat": {heartbeat.String()}}
 	for _, topic := range subscription.Topics {
 		query.Add("topic", topic)
@@ -255,6 +276,12 @@ func (subscription *Subscription) query(place Place) string {
 	if subscription.Namespace != "" {
 		query.Set("namespace", subscription.Namespace)
 	}
+	if subscription.Severity != "" && subscription.Severity != SeverityInfo {
+		query.Set("severity", string(subscription.Severity))
+	}
+	if subscription.Summaries {
+		query.Set("summary", "true")
+	}
 	switch {
 	case !place.isSet:
 		query.Set("from", "now")
@@ -264,7 +291,7 @@ func (subscription *Subscription) query(place Place) string {
 		query.Set("index", strconv.FormatUint(place.after+1, 10))
 		query.Set("strict", "true")
 	}
-	return query.Encode()
+	return query
 }
 
 // namespace returns the namespace for calls that name none.

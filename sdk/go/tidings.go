@@ -1,7 +1,7 @@
-// Package tidings publishes events to the timeline of a tidings cluster, and follows the timeline.
+// Package tidings publishes events to the timeline of a tidings cluster, follows the timeline, and asks about its past.
 //
-// [Emit] and [GfEvent] use the socket of the agent on this machine. A [Client] publishes and subscribes through the HTTP
-// API of any agent.
+// [Emit] and [GfEvent] use the socket of the agent on this machine. A [Client] publishes, subscribes and asks through
+// the HTTP API of any agent.
 package tidings
 
 import (
@@ -31,7 +31,7 @@ type Event struct {
 	Time time.Time
 }
 
-// Refused is the error for an event or a subscription that the agent rejects as invalid. A retry would fail again.
+// Refused is the error for an event, a subscription or a question that the agent rejects. A retry would fail again.
 type Refused struct {
 	// Code identifies the kind of error, and does not change between versions.
 	Code string
@@ -41,8 +41,13 @@ type Refused struct {
 
 func (refused *Refused) Error() string { return refused.Message }
 
-// ErrGone means that a subscription cannot continue at its position, because the next events have expired or the agent
-// has another timeline. Start a new subscription.
+// tooOld is the error for an agent that would give a wrong answer, because it ignores parameters that it does not know.
+func tooOld(action string) *Refused {
+	return &Refused{"server_too_old", "the agent is too old to " + action + ": upgrade the servers and relays"}
+}
+
+// ErrGone means that a subscription or a question cannot continue at its position, because the next events have expired
+// or the agent has another timeline. Start again.
 var ErrGone = errors.New("the timeline does not contain this position")
 
 // First and longest delay before a retry, and the longest one that an agent can ask for.

@@ -30,11 +30,12 @@ const timeout = time.Minute
 type agent struct {
 	*testing.T
 	directory string
+	flags     []string
 	process   *exec.Cmd
 }
 
-func start(t *testing.T) *agent {
-	agent := &agent{T: t, directory: t.TempDir()}
+func start(t *testing.T, flags ...string) *agent {
+	agent := &agent{T: t, directory: t.TempDir(), flags: flags}
 	agent.start()
 	t.Cleanup(func() { agent.stop(syscall.SIGKILL) })
 	return agent
@@ -48,6 +49,7 @@ func (agent *agent) start() {
 	}
 	agent.process = exec.Command(program, "agent", "--data-dir", agent.directory, "--http", "127.0.0.1:0",
 		"--gossip", "off", "--socket", agent.socket())
+	agent.process.Args = append(agent.process.Args, agent.flags...)
 	if err := agent.process.Start(); err != nil {
 		agent.Fatal(err)
 	}

@@ -75,7 +75,7 @@ fn go_module_passes_its_tests() -> Result<()> {
 fn typescript_package_passes_its_tests() -> Result<()> {
     run(Command::new(path_from_env("TIDINGS_NODE")?)
         .args(["--test", "--test-force-exit"])
-        .args(["test/client.test.js", "test/package.test.js"])
+        .args(["client", "past", "package"].map(|name| format!("test/{name}.test.js")))
         .current_dir(sdk("typescript")))?;
     Ok(())
 }

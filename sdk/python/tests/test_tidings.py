@@ -1,7 +1,6 @@
 """Tests with a real agent. TIDINGS_BIN is the path of its program."""
 
 import contextlib
-import json
 import os
 import pathlib
 import signal
@@ -19,47 +18,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "src"))
 
 import tidings
-
-#: Long enough for a heavily loaded machine, in seconds.
-TIMEOUT = 60.0
-
-
-class Agent:
-    """A running agent that can be stopped and restarted."""
-
-    def __init__(self) -> None:
-        self._folder = tempfile.TemporaryDirectory()
-        self.folder = pathlib.Path(self._folder.name)
-        self.socket = str(self.folder / "events.sock")
-        self.start()
-
-    def start(self) -> None:
-        flags = ["--data-dir", self.folder, "--http", "127.0.0.1:0", "--gossip", "off", "--socket", self.socket]
-        self.process = subprocess.Popen(
-            [os.environ["TIDINGS_BIN"], "agent", *flags], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
-        )
-
-    def stop(self, signal_number: int = signal.SIGKILL) -> None:
-        self.process.send_signal(signal_number)
-        self.process.wait()
-
-    def address(self) -> str:
-        """Wait until the agent accepts HTTP requests, and return its address."""
-        deadline = time.monotonic() + TIMEOUT
-        while time.monotonic() < deadline:
-            try:
-                listening = json.loads((self.folder / "listening.json").read_text())
-                if listening["pid"] == self.process.pid:
-                    return listening["http"]
-            except (OSError, ValueError):
-                pass
-            time.sleep(0.005)
-        raise AssertionError("the agent did not start in time")
-
-    def clean_up(self) -> None:
-        if self.process.poll() is None:
-            self.stop()
-        self._folder.cleanup()
+from agent import TIMEOUT, Agent
 
 
 class WithAgent(unittest.TestCase):
@@ -119,7 +78,7 @@ class WithAgent(unittest.TestCase):
         self.agent.stop(signal.SIGTERM)
         self.agent.start()
         # The agent gets another port when it restarts.
-        client._addresses = [(False, self.agent.address())]
+        client._agents.addresses = [(False, self.agent.address())]
         client.publish("Other", "T")
         client.publish("Test", "T", "d")
         self.assertEqual(next(frames)[0], 4)
@@ -164,12 +123,9 @@ class WithoutAgent(unittest.TestCase):
         with socket.socket() as free:
             free.bind(("127.0.0.1", 0))
             address = f"127.0.0.1:{free.getsockname()[1]}"
-        http = sys.modules["tidings._http"]
         with contextlib.ExitStack() as contexts:
-            contexts.enter_context(unittest.mock.patch.object(http, "_WARNING_DELAY", 0.0))
-            contexts.enter_context(
-                unittest.mock.patch.object(http.time, "sleep", side_effect=[None, KeyboardInterrupt])
-            )
+            contexts.enter_context(unittest.mock.patch.object(tidings._agents, "_WARNING_DELAY", 0.0))
+            contexts.enter_context(unittest.mock.patch.object(time, "sleep", side_effect=[None, KeyboardInterrupt]))
             logs = contexts.enter_context(self.assertLogs("tidings"))
             contexts.enter_context(self.assertRaises(KeyboardInterrupt))
             next(tidings.Client(address).subscribe("Test"))

@@ -130,7 +130,7 @@ function errorOf(response, text) {
         // The text is the message.
     }
     if (status < 500 && !TRANSIENT_STATUSES.includes(status))
-        return new Refused(code, message, details);
+        return new Refused(code, message, details, headers);
     // The 503 of a proxy has no code, and says nothing about the agent.
     const isDeclined = status === 503 && code !== "503" && !UNKNOWN_OUTCOME_CODES.includes(code);
     const isUnexecuted = status < 500 || isDeclined || UNEXECUTED_CODES.includes(code);

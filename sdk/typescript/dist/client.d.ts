@@ -1,5 +1,9 @@
 import { type ConnectionOptions } from "./agents.js";
-import type { AnyEvents, Entry, Frame, KeyAndPayload, NameOf, NewEvent, Recorded, Selected, Selector } from "./events.js";
+import { type Count, type CountOptions } from "./count.js";
+import { type Diff, type DiffOptions } from "./diff.js";
+import type { AnyEvents, Entry, Frame, KeyAndPayload, NameOf, NewEvent, Recorded, Selected, Selector, Summarized } from "./events.js";
+import { History, type HistoryOptions } from "./history.js";
+import { type ListOptions, type ReadOptions } from "./state.js";
 import { Subscription, type SubscriptionOptions } from "./subscription.js";
 export interface ClientOptions extends ConnectionOptions {
     /**
@@ -9,21 +13,6 @@ export interface ClientOptions extends ConnectionOptions {
     namespace?: string;
     /** How long a call retries, in milliseconds. Default: 30,000. Subscriptions retry without a limit. */
     timeoutMs?: number;
-}
-/** Options of calls that read the state. */
-export interface ReadOptions {
-    /** A namespace, or `"*"` for all in a list. Default: that of the client. */
-    namespace?: string;
-    signal?: AbortSignal;
-}
-/** Selects the entries of a list. */
-export interface ListOptions extends ReadOptions {
-    /** Only keys that begin with this text. */
-    prefix?: string;
-    /** An expression that the entries must match, such as `"Payload.port > 80"`. */
-    filter?: string;
-    /** How many entries the client requests at once. Default: 1,000. */
-    perPage?: number;
 }
 /** Options of calls that change an entry of the state. */
 export interface ChangeOptions {
@@ -78,9 +67,30 @@ export declare class Client<Events = AnyEvents> {
      *
      * @param topics one or several topics such as `"Backup"`, or `"Backup:orders"` for one key of the topic; default: all
      */
-    subscribe<Selectors extends Selector<Events> = never>(topics?: Selectors | readonly Selectors[], options?: SubscriptionOptions): Subscription<Frame<Recorded<Events, Selected<Events, Selectors>>>>;
+    subscribe<Selectors extends Selector<Events> = never, Summaries extends boolean = false>(topics?: Selectors | readonly Selectors[], options?: SubscriptionOptions & {
+        summaries?: Summaries;
+    }): Subscription<Frame<Summarized<Recorded<Events, Selected<Events, Selectors>>, Summaries>>>;
+    /**
+     * Returns the past events that match, in the order of the timeline. Unlike a subscription, the iteration ends.
+     *
+     * ```ts
+     * for await (const event of client.history("Job:web", { since: "2h", summaries: true })) {
+     *   console.log(event.Time, event.Summary.Sentence);
+     * }
+     * ```
+     *
+     * Like all questions about the past, it throws {@link Refused} with the server's code if it is invalid, or with
+     * `server_too_old` if the agent cannot answer it.
+     *
+     * @param topics one or several topics such as `"Job"`, or `"Job:web"` for one key of the topic; default: all
+     */
+    history<Selectors extends Selector<Events> = never, Summaries extends boolean = false>(topics?: Selectors | readonly Selectors[], options?: HistoryOptions<Summaries>): History<Summarized<Recorded<Events, Selected<Events, Selectors>>, Summaries>>;
+    /** Counts exactly the events that {@link history} returns. A long count takes several requests. */
+    count(topics?: Selector<Events> | readonly Selector<Events>[], options?: CountOptions): Promise<Count>;
+    /** Compares two versions of an object; by default the last two that differ. */
+    diff(topic: string, key: string, options?: DiffOptions): Promise<Diff>;
     /** Returns an entry of the state, or `undefined` if it does not exist. */
-    stateGet<Value = Record<string, unknown>>(topic: string, key: string, { namespace, signal }?: ReadOptions): Promise<Entry<Value> | undefined>;
+    stateGet<Value = Record<string, unknown>>(topic: string, key: string, options?: ReadOptions): Promise<Entry<Value> | undefined>;
     /**
      * Sets an entry of the state to a JSON object. Returns the index of the change.
      *
@@ -91,8 +101,8 @@ export declare class Client<Events = AnyEvents> {
     /** Deletes an entry of the state. Returns the index of the change, or `undefined` if the entry did not exist. */
     stateDelete(topic: string, key: string, options?: ChangeOptions): Promise<number | undefined>;
     /**
-     * Returns the entries of a topic, sorted by namespace and key. An entry that changes meanwhile may be missing or appear
-     * twice if the client needs several requests.
+     * Returns the entries of a topic, sorted by namespace and key. Without `at`, an entry that changes meanwhile may be
+     * missing or appear twice if the client needs several requests.
      */
-    stateList<Value = Record<string, unknown>>(topic: string, { namespace, prefix, filter, perPage, signal }?: ListOptions): AsyncGenerator<Entry<Value>, void, undefined>;
+    stateList<Value = Record<string, unknown>>(topic: string, options?: ListOptions): AsyncGenerator<Entry<Value>, void, undefined>;
 }

@@ -4,6 +4,7 @@ export declare class TidingsError extends Error {
 }
 /** The agent rejected an event or a parameter as invalid. A retry would fail again. */
 export declare class Refused extends TidingsError {
+    #private;
     /** Identifies the kind of error, and does not change between versions. */
     readonly code: string;
     /** Further facts, such as the `ModifyIndex` of the entry after `cas_mismatch`. */
@@ -13,8 +14,12 @@ export declare class Refused extends TidingsError {
     /** Identifies the kind of error, and does not change between versions. */
     code: string, message: string, 
     /** Further facts, such as the `ModifyIndex` of the entry after `cas_mismatch`. */
-    details?: Record<string, unknown>);
+    details?: Record<string, unknown>, headers?: Headers);
+    /** The headers of the agent's response. */
+    get headers(): Headers;
 }
+/** The error for an agent that would give a wrong answer, because it ignores parameters that it does not know. */
+export declare function tooOld(action: string): Refused;
 /** No agent confirmed the request in time. It may have been executed nevertheless. */
 export declare class Unavailable extends TidingsError {
     name: string;
@@ -36,7 +41,7 @@ export declare class AttemptFailed extends Unavailable {
         retryAfterMs?: number | undefined;
     });
 }
-/** A subscription cannot continue at its position. */
+/** A subscription or a question cannot continue at its position. */
 export declare class Gone extends TidingsError {
     /**
      * `"gap"`: the timeline no longer contains the next frames. `"reset"`: the agent has another timeline than before,

@@ -7,15 +7,25 @@ export class Refused extends TidingsError {
     code;
     details;
     name = "Refused";
+    #headers;
     constructor(
     /** Identifies the kind of error, and does not change between versions. */
     code, message, 
     /** Further facts, such as the `ModifyIndex` of the entry after `cas_mismatch`. */
-    details = {}) {
+    details = {}, headers = new Headers()) {
         super(message);
         this.code = code;
         this.details = details;
+        this.#headers = headers;
     }
+    /** The headers of the agent's response. */
+    get headers() {
+        return this.#headers;
+    }
+}
+/** The error for an agent that would give a wrong answer, because it ignores parameters that it does not know. */
+export function tooOld(action) {
+    return new Refused("server_too_old", `the agent is too old to ${action}: upgrade the servers and relays`);
 }
 /** No agent confirmed the request in time. It may have been executed nevertheless. */
 export class Unavailable extends TidingsError {
@@ -39,7 +49,7 @@ export class AttemptFailed extends Unavailable {
         this.retryAfterMs = retryAfterMs;
     }
 }
-/** A subscription cannot continue at its position. */
+/** A subscription or a question cannot continue at its position. */
 export class Gone extends TidingsError {
     reason;
     after;

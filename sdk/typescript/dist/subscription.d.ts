@@ -1,6 +1,6 @@
 import { type Agents } from "./agents.js";
 import { Gone } from "./errors.js";
-import type { Frame } from "./events.js";
+import type { Frame, Severity } from "./events.js";
 export interface SubscriptionOptions {
     /** Continue after this index; 0 is the beginning. Default: only new events. */
     after?: number;
@@ -13,6 +13,10 @@ export interface SubscriptionOptions {
     filter?: string;
     /** Namespace of the events, or `"*"` for all. Default: that of the client. */
     namespace?: string;
+    /** Only events of this severity or a higher one. */
+    severity?: Severity;
+    /** Each event gets a `Summary`. */
+    summaries?: boolean;
     /** Ends the subscription, which then throws the signal's reason. */
     signal?: AbortSignal;
     /**

@@ -1,5 +1,5 @@
 import { received } from "./agents.js";
-import { AttemptFailed, Gone, Refused } from "./errors.js";
+import { AttemptFailed, Gone, Refused, tooOld } from "./errors.js";
 import { Delays, sleep, TimeLimit } from "./retries.js";
 /**
  * Interval at which the agent writes to a stream without events. After two and a half intervals of silence, the client
@@ -30,6 +30,10 @@ export class Subscription {
             if (options[name])
                 this.#query.push([name, options[name]]);
         }
+        if (options.severity && options.severity !== "info")
+            this.#query.push(["severity", options.severity]);
+        if (options.summaries)
+            this.#query.push(["summary", "true"]);
         // Otherwise the agent would skip frames that expire before this client reads them.
         this.#query.push(["progress", "true"], ["strict", "true"], ["heartbeat", `${HEARTBEAT_MS}ms`]);
         this.#frames = this.#follow();
@@ -142,6 +146,12 @@ export class Subscription {
             }
             this.#checkTimeline(address, found);
             throw new Gone(`${error.message}; so the index is of another timeline`, "reset", 0);
+        }
+        // An agent confirms these parameters in headers. One of an earlier version ignores them.
+        for (const [name] of this.#query) {
+            const isConfirmed = !["severity", "summary"].includes(name) || response.headers.has(`X-Tidings-${name}`);
+            if (!isConfirmed)
+                throw tooOld(`apply ${name} to a stream`);
         }
         this.#checkTimeline(address, timelineOf(response));
         return response;

@@ -157,7 +157,7 @@ function errorOf(response: Response, text: string): AttemptFailed | Refused {
   } catch {
     // The text is the message.
   }
-  if (status < 500 && !TRANSIENT_STATUSES.includes(status)) return new Refused(code, message, details);
+  if (status < 500 && !TRANSIENT_STATUSES.includes(status)) return new Refused(code, message, details, headers);
   // The 503 of a proxy has no code, and says nothing about the agent.
   const isDeclined = status === 503 && code !== "503" && !UNKNOWN_OUTCOME_CODES.includes(code);
   const isUnexecuted = status < 500 || isDeclined || UNEXECUTED_CODES.includes(code);

@@ -1,6 +1,8 @@
-import { Agents, type ConnectionOptions, received } from "./agents.js";
+import { Agents, type ConnectionOptions } from "./agents.js";
+import { Calls, type Query } from "./calls.js";
+import { type Count, type CountOptions, count } from "./count.js";
+import { type Diff, type DiffOptions, diff } from "./diff.js";
 import { variable } from "./environment.js";
-import { AttemptFailed, Refused, TidingsError, Unavailable } from "./errors.js";
 import type {
   AnyEvents,
   Entry,
@@ -11,8 +13,10 @@ import type {
   Recorded,
   Selected,
   Selector,
+  Summarized,
 } from "./events.js";
-import { Delays, sleep, TimeLimit } from "./retries.js";
+import { History, type HistoryOptions } from "./history.js";
+import { getEntry, type ListOptions, listEntries, pathOf, type ReadOptions, undefinedIfAbsent } from "./state.js";
 import { Subscription, type SubscriptionOptions } from "./subscription.js";
 
 export interface ClientOptions extends ConnectionOptions {
@@ -23,23 +27,6 @@ export interface ClientOptions extends ConnectionOptions {
   namespace?: string;
   /** How long a call retries, in milliseconds. Default: 30,000. Subscriptions retry without a limit. */
   timeoutMs?: number;
-}
-
-/** Options of calls that read the state. */
-export interface ReadOptions {
-  /** A namespace, or `"*"` for all in a list. Default: that of the client. */
-  namespace?: string;
-  signal?: AbortSignal;
-}
-
-/** Selects the entries of a list. */
-export interface ListOptions extends ReadOptions {
-  /** Only keys that begin with this text. */
-  prefix?: string;
-  /** An expression that the entries must match, such as `"Payload.port > 80"`. */
-  filter?: string;
-  /** How many entries the client requests at once. Default: 1,000. */
-  perPage?: number;
 }
 
 /** Options of calls that change an entry of the state. */
@@ -56,23 +43,6 @@ export interface ChangeOptions {
   signal?: AbortSignal;
 }
 
-interface Call {
-  query?: [name: string, value: string | number | undefined][];
-  body?: unknown;
-  /** The request can be sent again although it may have been executed. */
-  isRepeatable: boolean;
-  signal?: AbortSignal;
-}
-
-/**
- * How long the client waits for the response to a request before it tries again. An agent responds within 7 s even
- * without a leader. The time doubles after each round, so that a large request passes a slow network.
- */
-const ATTEMPT_MS = 10_000;
-
-/** Entries of the state that a list requests at once. */
-const ENTRIES_PER_PAGE = 1_000;
-
 /**
  * Client for the HTTP API of the agents of one cluster. If an agent does not respond, the client tries the next.
  *
@@ -86,13 +56,13 @@ const ENTRIES_PER_PAGE = 1_000;
 export class Client<Events = AnyEvents> {
   readonly #agents: Agents;
   readonly #namespace: string | undefined;
-  readonly #timeoutMs: number;
+  readonly #calls: Calls;
 
   /** Throws {@link TidingsError} if an address is invalid. */
   constructor(options: ClientOptions = {}) {
     this.#agents = new Agents(options);
     this.#namespace = options.namespace ?? variable("TIDINGS_NAMESPACE");
-    this.#timeoutMs = options.timeoutMs ?? 30_000;
+    this.#calls = new Calls(this.#agents, options.timeoutMs ?? 30_000);
   }
 
   /**
@@ -120,7 +90,7 @@ export class Client<Events = AnyEvents> {
       // By its ID, the agent recognizes an event that is sent again.
       Id: event.Id ?? randomId(),
     }));
-    const { value } = await this.#call<{ Index?: number }>("POST", "/v1/events", {
+    const { value } = await this.#calls.send<{ Index?: number }>("POST", "/v1/events", {
       body: { Events: complete },
       isRepeatable: true,
       signal: options.signal,
@@ -143,23 +113,52 @@ export class Client<Events = AnyEvents> {
    *
    * @param topics one or several topics such as `"Backup"`, or `"Backup:orders"` for one key of the topic; default: all
    */
-  subscribe<Selectors extends Selector<Events> = never>(
+  subscribe<Selectors extends Selector<Events> = never, Summaries extends boolean = false>(
     topics: Selectors | readonly Selectors[] = [],
-    options: SubscriptionOptions = {},
-  ): Subscription<Frame<Recorded<Events, Selected<Events, Selectors>>>> {
+    options: SubscriptionOptions & { summaries?: Summaries } = {},
+  ): Subscription<Frame<Summarized<Recorded<Events, Selected<Events, Selectors>>, Summaries>>> {
     const selected = typeof topics === "string" ? [topics] : topics;
     return new Subscription(this.#agents, selected, { namespace: this.#namespace, ...options });
   }
 
+  /**
+   * Returns the past events that match, in the order of the timeline. Unlike a subscription, the iteration ends.
+   *
+   * ```ts
+   * for await (const event of client.history("Job:web", { since: "2h", summaries: true })) {
+   *   console.log(event.Time, event.Summary.Sentence);
+   * }
+   * ```
+   *
+   * Like all questions about the past, it throws {@link Refused} with the server's code if it is invalid, or with
+   * `server_too_old` if the agent cannot answer it.
+   *
+   * @param topics one or several topics such as `"Job"`, or `"Job:web"` for one key of the topic; default: all
+   */
+  history<Selectors extends Selector<Events> = never, Summaries extends boolean = false>(
+    topics: Selectors | readonly Selectors[] = [],
+    options: HistoryOptions<Summaries> = {},
+  ): History<Summarized<Recorded<Events, Selected<Events, Selectors>>, Summaries>> {
+    return new History(this.#calls, topics, this.#inNamespace(options));
+  }
+
+  /** Counts exactly the events that {@link history} returns. A long count takes several requests. */
+  count(topics: Selector<Events> | readonly Selector<Events>[] = [], options: CountOptions = {}): Promise<Count> {
+    return count(this.#calls, topics, this.#inNamespace(options));
+  }
+
+  /** Compares two versions of an object; by default the last two that differ. */
+  diff(topic: string, key: string, options: DiffOptions = {}): Promise<Diff> {
+    return diff(this.#calls, topic, key, this.#inNamespace(options));
+  }
+
   /** Returns an entry of the state, or `undefined` if it does not exist. */
-  async stateGet<Value = Record<string, unknown>>(
+  stateGet<Value = Record<string, unknown>>(
     topic: string,
     key: string,
-    { namespace = this.#namespace, signal }: ReadOptions = {},
+    options: ReadOptions = {},
   ): Promise<Entry<Value> | undefined> {
-    const query: Call["query"] = [["namespace", namespace]];
-    const entry = this.#call<Entry<Value>>("GET", pathOf(topic, key), { query, isRepeatable: true, signal });
-    return (await undefinedIfAbsent(entry))?.value;
+    return getEntry(this.#calls, topic, key, this.#inNamespace(options));
   }
 
   /**
@@ -178,123 +177,29 @@ export class Client<Events = AnyEvents> {
   }
 
   /**
-   * Returns the entries of a topic, sorted by namespace and key. An entry that changes meanwhile may be missing or appear
-   * twice if the client needs several requests.
+   * Returns the entries of a topic, sorted by namespace and key. Without `at`, an entry that changes meanwhile may be
+   * missing or appear twice if the client needs several requests.
    */
-  async *stateList<Value = Record<string, unknown>>(
+  stateList<Value = Record<string, unknown>>(
     topic: string,
-    { namespace = this.#namespace, prefix, filter, perPage = ENTRIES_PER_PAGE, signal }: ListOptions = {},
+    options: ListOptions = {},
   ): AsyncGenerator<Entry<Value>, void, undefined> {
-    let token: string | undefined;
-    do {
-      const query: Call["query"] = [
-        ["namespace", namespace],
-        ["prefix", prefix],
-        ["filter", filter],
-        ["per_page", perPage],
-        ["next_token", token],
-      ];
-      const page = await this.#call<Entry<Value>[]>("GET", pathOf(topic), { query, isRepeatable: true, signal });
-      yield* page.value;
-      token = page.headers.get("X-Nomad-NextToken") || undefined;
-    } while (token);
+    return listEntries(this.#calls, topic, this.#inNamespace(options));
+  }
+
+  #inNamespace<Options extends { namespace?: string }>(options: Options): Options {
+    return { ...options, namespace: options.namespace ?? this.#namespace };
   }
 
   #change(method: string, topic: string, key: string, options: ChangeOptions, body?: object) {
-    const query: Call["query"] = [
+    const query: Query = [
       ["namespace", options.namespace ?? this.#namespace],
       ["cas", options.compareAndSet],
       ["type", options.eventType],
     ];
     const call = { query, body, isRepeatable: false, signal: options.signal };
-    return this.#call<{ Index: number }>(method, pathOf(topic, key), call);
+    return this.#calls.send<{ Index: number }>(method, pathOf(topic, key), call);
   }
-
-  /** Sends a request until an agent executes it. */
-  async #call<Value>(method: string, path: string, call: Call): Promise<{ value: Value; headers: Headers }> {
-    const startedMs = performance.now();
-    const deadline = startedMs + this.#timeoutMs;
-    const delays = new Delays(this.#agents.count);
-    // An agent that accepts a request and never responds must leave time to try again.
-    const firstLimitMs = call.isRepeatable ? Math.min(this.#timeoutMs / this.#agents.count, ATTEMPT_MS) : Infinity;
-    let timeouts = 0;
-    let misconfigured = 0;
-    let reason: AttemptFailed | undefined;
-    for (;;) {
-      const address = this.#agents.current;
-      const limitMs = firstLimitMs * 2 ** Math.floor(timeouts / this.#agents.count);
-      try {
-        return await this.#attempt(address, method, path, call, Math.min(limitMs, deadline - performance.now()));
-      } catch (failure) {
-        if (!(failure instanceof AttemptFailed)) throw failure;
-        // The last attempt often has little time. Then the error before it is more useful.
-        reason = failure.isTimeout && reason ? reason : failure;
-        this.#agents.leave(address);
-        timeouts += Number(failure.isTimeout);
-        misconfigured += Number(failure.isMisconfigured);
-        const isFinal = misconfigured >= this.#agents.count || !(call.isRepeatable || failure.isUnexecuted);
-        const delayMs = delays.next(failure);
-        if (isFinal) throw failure;
-        this.#agents.report(startedMs, failure);
-        if (performance.now() + delayMs > deadline) {
-          throw new Unavailable(
-            `no agent confirmed the request within ${this.#timeoutMs / 1_000} s: ${reason.message}`,
-          );
-        }
-        await sleep(delayMs, call.signal);
-      }
-    }
-  }
-
-  async #attempt<Value>(address: string, method: string, path: string, call: Call, limitMs: number) {
-    const limit = new TimeLimit(Math.max(limitMs, 1), call.signal);
-    try {
-      const init: RequestInit = { method };
-      if (call.body !== undefined) {
-        init.body = JSON.stringify(call.body);
-        init.headers = { "Content-Type": "application/json" };
-      }
-      const response = await this.#agents.send(address, path + queryOf(call.query ?? []), limit, init);
-      const text = await received(address, limit, response.text());
-      return { value: parse<Value>(address, text), headers: response.headers };
-    } finally {
-      limit.end();
-    }
-  }
-}
-
-function parse<Value>(address: string, text: string): Value {
-  try {
-    return JSON.parse(text) as Value;
-  } catch {
-    throw new AttemptFailed(`the response of ${address} is not JSON: ${JSON.stringify(text.slice(0, 80))}`);
-  }
-}
-
-/** Converts the agent's error for a missing entry to `undefined`. */
-async function undefinedIfAbsent<Answer>(answer: Promise<Answer>): Promise<Answer | undefined> {
-  try {
-    return await answer;
-  } catch (error) {
-    if (error instanceof Refused && error.code === "no_entry") return undefined;
-    throw error;
-  }
-}
-
-function pathOf(...parts: string[]): string {
-  for (const part of parts) {
-    // A URL cannot contain them: `fetch` would request another path.
-    if (/^\.{0,2}$/.test(part)) {
-      throw new TidingsError(`${JSON.stringify(part)} cannot be a topic or a key of the state`);
-    }
-  }
-  return `/v1/state/${parts.map(encodeURIComponent).join("/")}`;
-}
-
-function queryOf(parameters: NonNullable<Call["query"]>): string {
-  const query = new URLSearchParams();
-  for (const [name, value] of parameters) if (value !== undefined) query.append(name, String(value));
-  return query.size > 0 ? `?${query}` : "";
 }
 
 /** 128 random bits. Browsers have `crypto.randomUUID` only for pages that were loaded over TLS. */

@@ -6,6 +6,7 @@ export class TidingsError extends Error {
 /** The agent rejected an event or a parameter as invalid. A retry would fail again. */
 export class Refused extends TidingsError {
   override name = "Refused";
+  readonly #headers: Headers;
 
   constructor(
     /** Identifies the kind of error, and does not change between versions. */
@@ -13,9 +14,21 @@ export class Refused extends TidingsError {
     message: string,
     /** Further facts, such as the `ModifyIndex` of the entry after `cas_mismatch`. */
     readonly details: Record<string, unknown> = {},
+    headers: Headers = new Headers(),
   ) {
     super(message);
+    this.#headers = headers;
   }
+
+  /** The headers of the agent's response. */
+  get headers(): Headers {
+    return this.#headers;
+  }
+}
+
+/** The error for an agent that would give a wrong answer, because it ignores parameters that it does not know. */
+export function tooOld(action: string): Refused {
+  return new Refused("server_too_old", `the agent is too old to ${action}: upgrade the servers and relays`);
 }
 
 /** No agent confirmed the request in time. It may have been executed nevertheless. */
@@ -46,7 +59,7 @@ export class AttemptFailed extends Unavailable {
   }
 }
 
-/** A subscription cannot continue at its position. */
+/** A subscription or a question cannot continue at its position. */
 export class Gone extends TidingsError {
   override name = "Gone";
 

@@ -47,6 +47,24 @@ export interface EventToPublish<Topic, Type, Declared> {
   Time?: string | Date;
 }
 
+export type Severity = "info" | "warning" | "error";
+
+/** What the server derives from an event by the rules of its source. */
+export interface Summary {
+  /** `Title` and `Details` on one line. Empty if no rule describes the event. */
+  Sentence: string;
+  Title: string;
+  Details: string[];
+  Severity: Severity;
+  /** Readable name of the object, such as `web.app[0]` for an allocation. */
+  Subject: string;
+  /** The node that the event is about, or `""`. */
+  Node: string;
+}
+
+/** An event that certainly has a summary if the option `summaries` is `true`. */
+export type Summarized<Event, Summaries> = [Summaries] extends [true] ? Event & { Summary: Summary } : Event;
+
 /** An event on the timeline. */
 export interface RecordedEvent<Topic, Type, Declared> {
   Index: number;
@@ -61,6 +79,8 @@ export interface RecordedEvent<Topic, Type, Declared> {
   Node: string;
   Source: string;
   Payload: Declared;
+  /** Only with the option `summaries`. */
+  Summary?: Summary;
 }
 
 /** One of the declared events, to publish. `Topic` and `Type` determine the type of `Payload`. */
@@ -95,4 +115,6 @@ export interface Entry<Value = Record<string, unknown>> {
   /** Time of its last change. */
   Time: string;
   Payload: Value;
+  /** Only with the option `summaries`. */
+  Summary?: Summary;
 }

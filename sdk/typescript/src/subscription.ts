@@ -1,6 +1,6 @@
 import { type Agents, received } from "./agents.js";
-import { AttemptFailed, Gone, Refused } from "./errors.js";
-import type { Frame } from "./events.js";
+import { AttemptFailed, Gone, Refused, tooOld } from "./errors.js";
+import type { Frame, Severity } from "./events.js";
 import { Delays, sleep, TimeLimit } from "./retries.js";
 
 /**
@@ -24,6 +24,10 @@ export interface SubscriptionOptions {
   filter?: string;
   /** Namespace of the events, or `"*"` for all. Default: that of the client. */
   namespace?: string;
+  /** Only events of this severity or a higher one. */
+  severity?: Severity;
+  /** Each event gets a `Summary`. */
+  summaries?: boolean;
   /** Ends the subscription, which then throws the signal's reason. */
   signal?: AbortSignal;
   /**
@@ -57,6 +61,8 @@ export class Subscription<Of extends Frame<unknown> = Frame> implements AsyncIte
     for (const name of ["filter", "namespace"] as const) {
       if (options[name]) this.#query.push([name, options[name]]);
     }
+    if (options.severity && options.severity !== "info") this.#query.push(["severity", options.severity]);
+    if (options.summaries) this.#query.push(["summary", "true"]);
     // Otherwise the agent would skip frames that expire before this client reads them.
     this.#query.push(["progress", "true"], ["strict", "true"], ["heartbeat", `${HEARTBEAT_MS}ms`]);
     this.#frames = this.#follow();
@@ -163,6 +169,11 @@ export class Subscription<Of extends Frame<unknown> = Frame> implements AsyncIte
       }
       this.#checkTimeline(address, found);
       throw new Gone(`${error.message}; so the index is of another timeline`, "reset", 0);
+    }
+    // An agent confirms these parameters in headers. One of an earlier version ignores them.
+    for (const [name] of this.#query) {
+      const isConfirmed = !["severity", "summary"].includes(name) || response.headers.has(`X-Tidings-${name}`);
+      if (!isConfirmed) throw tooOld(`apply ${name} to a stream`);
     }
     this.#checkTimeline(address, timelineOf(response));
     return response;

@@ -38,6 +38,22 @@ export async function declaredEventsAreChecked(client: Client<Events>): Promise<
   client.subscribe(["Backups"]);
 }
 
+export async function questionsAreChecked(client: Client<Events>): Promise<void> {
+  for await (const event of client.history("Backup", { since: new Date(), until: "2h", summaries: true })) {
+    if (event.Type === "Done") console.log(event.Payload.size.toFixed(), event.Summary.Sentence);
+  }
+  // @ts-expect-error: the summary was not requested
+  for await (const event of client.history()) console.log(event.Summary.Sentence);
+  for await (const frame of client.subscribe("Volume", { severity: "error", summaries: true })) {
+    console.log(frame.Events[0]?.Summary.Node);
+  }
+  // @ts-expect-error: not a severity
+  await client.count("Backup", { severity: "fatal" });
+  for (const change of (await client.diff("Job", "web", { from: 4, to: "today" })).Changes) {
+    if (change.Change !== "added") console.log(change.Old);
+  }
+}
+
 class Size {
   bytes = 7;
 }

@@ -1,4 +1,4 @@
-"""Publish events to the timeline of a tidings cluster, and follow the timeline.
+"""Publish events to the timeline of a tidings cluster, follow the timeline, and ask about its past.
 
     import tidings
 
@@ -7,7 +7,7 @@
     for index, events in tidings.subscribe(["Backup"]):
         ...
 
-``emit`` and ``gf_event`` use the socket of the agent on this machine. ``publish`` and ``subscribe`` use the HTTP API of
+``emit`` and ``gf_event`` use the socket of the agent on this machine. The other functions use the HTTP API of
 the agents in the environment variable ``TIDINGS_ADDR``. To set addresses and time limits in the program, create an
 :class:`Emitter` or a :class:`Client`.
 """
@@ -19,20 +19,43 @@ import os
 from collections.abc import Iterable, Iterator
 from typing import Any
 
+from ._count import Count, Group, Step
+from ._diff import Change, Diff, Version
 from ._emitter import Emitter
 from ._errors import Error, Gone, Refused, Unavailable
+from ._history import History
 from ._http import Client
+from ._records import Entry, Event, Severity, Summary
+from ._times import Moment, Time
 
 __all__ = [
+    "Change",
     "Client",
+    "Count",
+    "Diff",
     "Emitter",
+    "Entry",
     "Error",
+    "Event",
     "Gone",
+    "Group",
+    "History",
+    "Moment",
     "Refused",
+    "Severity",
+    "Step",
+    "Summary",
+    "Time",
     "Unavailable",
+    "Version",
+    "count",
+    "diff",
     "emit",
     "gf_event",
+    "history",
     "publish",
+    "state_get",
+    "state_list",
     "subscribe",
 ]
 
@@ -67,3 +90,28 @@ def publish(topic: str, type: str, key: str = "", payload: dict[str, Any] | None
 def subscribe(topics: str | Iterable[str] = (), **options: Any) -> Iterator[tuple[int, list[dict[str, Any]]]]:
     """Follow the timeline; see :meth:`Client.subscribe`."""
     return _client().subscribe(topics, **options)
+
+
+def history(topics: str | Iterable[str] = (), **options: Any) -> History:
+    """Return past events; see :meth:`Client.history`."""
+    return _client().history(topics, **options)
+
+
+def count(topics: str | Iterable[str] = (), **options: Any) -> Count:
+    """Count past events; see :meth:`Client.count`."""
+    return _client().count(topics, **options)
+
+
+def diff(topic: str, key: str, **options: Any) -> Diff:
+    """Compare two versions of an object; see :meth:`Client.diff`."""
+    return _client().diff(topic, key, **options)
+
+
+def state_get(topic: str, key: str, **options: Any) -> Entry | None:
+    """Return an entry of the state; see :meth:`Client.state_get`."""
+    return _client().state_get(topic, key, **options)
+
+
+def state_list(topic: str, **options: Any) -> Iterator[Entry]:
+    """Return the entries of a topic; see :meth:`Client.state_list`."""
+    return _client().state_list(topic, **options)

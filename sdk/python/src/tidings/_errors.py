@@ -15,9 +15,14 @@ class Refused(Error):
 
 
 class Unavailable(Error):
-    """No agent confirmed the event in time. It may have been recorded nevertheless."""
+    """No agent responded in time. An event may have been recorded nevertheless."""
 
 
 class Gone(Error):
-    """The subscription cannot continue at its position, because the next events have expired or the agent has another
-    timeline. Start a new subscription."""
+    """A subscription or a question cannot continue at its position, because the next events have expired or the agent
+    has another timeline. Start again."""
+
+
+def too_old(action: str) -> Refused:
+    """The error for an agent that would give a wrong answer, because it ignores parameters that it does not know."""
+    return Refused("server_too_old", f"the agent is too old to {action}: upgrade the servers and relays")

@@ -1,0 +1,24 @@
+package tidings
+
+// Severity says whether an event reports a problem.
+type Severity string
+
+// The severities, from the lowest to the highest.
+const (
+	SeverityInfo    Severity = "info"
+	SeverityWarning Severity = "warning"
+	SeverityError   Severity = "error"
+)
+
+// Summary is what the server derives from an event by the rules of its source.
+type Summary struct {
+	// Sentence has Title and Details on one line. It is empty if no rule describes the event.
+	Sentence string
+	Title    string
+	Details  []string
+	Severity Severity
+	// Subject is the readable name of the object, such as "web.app[0]" for an allocation.
+	Subject string
+	// Node is the node that the event is about, if any.
+	Node string
+}

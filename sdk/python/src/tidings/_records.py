@@ -1,0 +1,56 @@
+"""Events and entries as the HTTP API returns them."""
+
+from __future__ import annotations
+
+from typing import Any, Literal, TypedDict
+
+Severity = Literal["info", "warning", "error"]
+
+
+class Summary(TypedDict):
+    """What the server derives from an event by the rules of its source."""
+
+    #: ``Title`` and ``Details`` on one line. Empty if no rule describes the event.
+    Sentence: str
+    Title: str
+    Details: list[str]
+    Severity: Severity
+    #: Readable name of the object, such as ``web.app[0]`` for an allocation.
+    Subject: str
+    #: The node that the event is about, or ``""``.
+    Node: str
+
+
+class _Summarized(TypedDict, total=False):
+    #: Only with ``summaries=True``.
+    Summary: Summary
+
+
+class Event(_Summarized):
+    """An event on the timeline."""
+
+    Index: int
+    Topic: str
+    Type: str
+    Key: str
+    Namespace: str
+    FilterKeys: list[str] | None
+    Id: str
+    #: RFC 3339 in UTC, with microseconds.
+    Time: str
+    Node: str
+    Source: str
+    Payload: dict[str, Any] | None
+
+
+class Entry(_Summarized):
+    """An entry of the state. Topic, namespace and key identify it."""
+
+    Topic: str
+    Namespace: str
+    Key: str
+    CreateIndex: int
+    ModifyIndex: int
+    #: Time of its last change.
+    Time: str
+    Payload: dict[str, Any]
