@@ -150,7 +150,7 @@ impl Filter {
     fn matches_content(&self, event: &EventView<'_>, rules: &Rules) -> bool {
         let expression = self.expression.as_ref();
         (self.severity == Severity::Info || rules.severity(event) >= self.severity)
-            && expression.is_none_or(|expression| expression.matches(event))
+            && expression.is_none_or(|expression| expression.matches_with(event, rules))
     }
 
     /// Whether the filter matches every event in these topics and namespaces (both escaped), so that
@@ -201,19 +201,19 @@ impl Filter {
         !self.is_limited() && expression.is_some_and(Expression::has_selective_search)
     }
 
-    /// Whether the line of a frame may have matching events. With a search, this takes a fraction of the time that
+    /// Whether the line of a frame may have matching events. With a search or a filter, this takes a fraction of the time that
     /// [`select`](Filter::select) takes.
     pub fn may_match(&self, line: &[u8]) -> bool {
         let expression = self.expression.as_ref();
         // Otherwise the time of a response would depend on the content of events that the subscriber may not see.
-        self.is_limited() || expression.is_none_or(|expression| expression.may_match(line))
+        self.is_limited() || expression.is_none_or(|it| it.may_match(line, &self.rules_now()))
     }
 
     /// Selects the matching events of a frame's line, with or without a newline at its end. A new line
     /// always ends with a newline.
     ///
     /// # Errors
-    /// When the line is not in the canonical form of frames. A line that a search rules out is not checked.
+    /// When the line is not in the canonical form of frames. A line that `may_match` rules out is not checked.
     pub fn select(&self, line: &[u8]) -> Result<Selected, FrameError> {
         if self.is_everything() {
             return Ok(Selected::All);

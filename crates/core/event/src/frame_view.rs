@@ -202,6 +202,13 @@ impl<'a> EventView<'a> {
     pub(crate) fn namespace_escaped(&self) -> &'a str {
         self.namespace
     }
+    /// The filter keys as a JSON list, which is empty for `null`.
+    pub(crate) fn filter_keys_json(&self) -> &'a str {
+        match self.has_null_filter_keys() {
+            true => "[]",
+            false => self.filter_keys,
+        }
+    }
     pub(crate) fn filter_keys_escaped(&self) -> impl Iterator<Item = &'a str> + use<'a> {
         let text = self.filter_keys;
         let mut at = 1; // after the opening bracket; `null` contains no quote

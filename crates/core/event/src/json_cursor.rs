@@ -119,6 +119,27 @@ pub(crate) fn items_of(json: &str) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || (is_list && cursor.next_item()).then(|| cursor.value()))
 }
 
+/// A name, string, number, boolean or null.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Scalar<'a> {
+    /// With the quotes of a name or a string.
+    pub(crate) json: &'a str,
+    pub(crate) is_name: bool,
+}
+
+/// The scalars at all depths of a value, in their order.
+pub(crate) fn scalars_of(json: &str) -> impl Iterator<Item = Scalar<'_>> {
+    let mut cursor = JsonCursor::new(json);
+    std::iter::from_fn(move || {
+        while matches!(cursor.peek()?, b'{' | b'}' | b'[' | b']' | b',') {
+            cursor.at += 1;
+        }
+        let json = cursor.value();
+        let is_name = cursor.skip_byte(b':');
+        Some(Scalar { json, is_name })
+    })
+}
+
 /// The decoded text of a JSON string with its quotes. `None` for other values.
 pub(crate) fn string_of(json: &str) -> Option<Cow<'_, str>> {
     Some(unescape(json.strip_prefix('"')?.strip_suffix('"')?))

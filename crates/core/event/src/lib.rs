@@ -15,17 +15,20 @@
 //! for a subscriber. Nothing here does I/O, reads a clock, or uses randomness.
 
 mod cloudevents;
+mod condition;
 mod digest;
 mod error;
 mod event;
 mod expression;
 mod filter;
 mod frame_view;
+mod group_field;
 mod index;
 mod json_cursor;
 mod json_text;
 mod limits;
 mod namespace_set;
+mod needle;
 mod new_event;
 mod payload_path;
 mod readable;
@@ -37,20 +40,25 @@ mod timestamp;
 mod topic_set;
 
 pub use cloudevents::{from_cloudevent, from_cloudevent_batch, to_cloudevent};
+pub use condition::{Attribute, Condition};
 pub use digest::{Digest, DigestFilter, RouteHash, RouteKey};
 pub use error::EventError;
 pub use event::{Event, Frame, MARKER_SNAPSHOT_END, OwnedNewEvent};
-pub use expression::{EXPRESSION_BYTES_MAX, Expression, ExpressionError, filter_with_search};
+pub use expression::{
+    EXPRESSION_BYTES_MAX, Expression, ExpressionError, Obstacle, filter_with_search,
+};
 pub use filter::{Filter, Selected, Visibility};
 pub use frame_view::{EventView, FrameError, FrameView};
+pub use group_field::{GroupField, GroupFieldError};
 pub use index::Index;
 pub use json_text::{push_json_string, push_minified};
 pub use limits::Limits;
 pub use namespace_set::NamespaceSet;
+pub use needle::{Needle, fold_case};
 pub use new_event::{NewEvent, Stamp};
 pub use payload_path::{PayloadPath, PayloadPathError};
 pub use readable::{NUMBER_BYTES_MAX, check_readable, make_readable};
-pub use search::SearchError;
+pub use search::{SearchError, searched_texts};
 pub use severity::{Severity, SeverityError};
 pub use summary::{CurrentRules, Description, Rule, RuleError, Rules, Summary};
 pub use timestamp::{TimeText, Timestamp, TimestampError};

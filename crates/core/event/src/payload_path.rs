@@ -76,9 +76,16 @@ impl PayloadPath {
         PayloadPath { steps, last_name }
     }
 
+    pub(crate) fn steps(&self) -> &[Step] {
+        &self.steps
+    }
+
     /// The JSON text of the value in a payload, which must be valid JSON. Other values are skipped, not decoded. Of fields
     /// with the same name the last counts, as in filters.
     pub fn find<'a>(&self, payload: &'a str) -> Option<&'a str> {
+        if self.steps.is_empty() {
+            return Some(payload);
+        }
         let bytes = payload.as_bytes();
         let lacks = |name: &Finder<'_>| name.find(bytes).is_none();
         if self.last_name.as_deref().is_some_and(lacks) && !may_have_optional_escapes(bytes) {
@@ -161,17 +168,23 @@ impl FromStr for PayloadPath {
 impl fmt::Display for PayloadPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(ROOT)?;
+        self.steps.iter().try_for_each(|step| write!(f, "{step}"))
+    }
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let is_identifier = |name: &str| {
             name.starts_with(|char: char| !char.is_ascii_digit())
                 && name
                     .bytes()
                     .all(|it| it.is_ascii_alphanumeric() || it == b'_')
         };
-        self.steps.iter().try_for_each(|step| match step {
+        match self {
             Step::Field(name) if is_identifier(name) => write!(f, ".{name}"),
             Step::Field(name) => write!(f, "[{}]", serde_json::Value::from(name.as_str())),
             Step::Item(position) => write!(f, "[{position}]"),
-        })
+        }
     }
 }
 

@@ -78,6 +78,11 @@ fn implicit_value(key: &str) -> String {
     format!("[{key}]")
 }
 
+/// Whether the second variable of a loop stands for `map[key]`.
+pub(crate) fn has_implicit_value(each: &ComprehensionExpr) -> bool {
+    each.iter_var2 == Some(implicit_value(&each.iter_var))
+}
+
 /// The loop for `range.exists(key, value, condition)`. `None` for other calls, which stay unchanged.
 fn expand_two_variables(call: &mut CallExpr, environment: &Env) -> Option<Box<ComprehensionExpr>> {
     let (Some(range), [key, value, condition]) = (&mut call.target, &mut *call.args) else {

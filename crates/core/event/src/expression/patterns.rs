@@ -13,7 +13,7 @@ use cel::common::value::{CowVal, StaticVal, Val};
 use cel::{Env, ExecutionError, IdedExpr};
 use regex::{Regex, RegexBuilder};
 
-use super::ExpressionError;
+use super::error::ExpressionError;
 use super::rules::literal_of;
 use crate::search::Search;
 
@@ -33,6 +33,12 @@ static PATTERN_TYPE: Type = Type::new_unspecified_type("pattern");
 /// A compiled pattern, as a value of the CEL engine.
 #[derive(Clone)]
 pub(crate) struct Pattern(Regex);
+
+impl Pattern {
+    pub(crate) fn regex(&self) -> &Regex {
+        &self.0
+    }
+}
 
 impl fmt::Debug for Pattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

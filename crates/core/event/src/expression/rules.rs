@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 use cel::IdedExpr;
 use cel::common::ast::{CallExpr, EntryExpr, Expr, IdedEntryExpr, LiteralValue, operators};
 
-use super::ExpressionError;
+use super::error::ExpressionError;
 use super::loops::{self, TWO_VARIABLE_MACROS, root_of};
 
 /// Fields of an event whose length limit is far below that of a payload.
