@@ -5,6 +5,8 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use tidings_event::{Frame, Index, MARKER_SNAPSHOT_END};
 
+use crate::described_event::{DescribedEvent, DescribedFrame};
+
 /// A received frame. Its events are parsed on request only.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FrameLine {
@@ -29,6 +31,14 @@ impl FrameLine {
     /// The line has a format that this version does not support.
     pub fn decode(&self) -> Result<Frame, serde_json::Error> {
         serde_json::from_slice(&self.line)
+    }
+
+    /// Parses its events with their summaries, see [`with_summaries`](crate::EventStream::with_summaries).
+    ///
+    /// # Errors
+    /// As [`decode`](Self::decode).
+    pub fn decode_described(&self) -> Result<Vec<DescribedEvent>, serde_json::Error> {
+        serde_json::from_slice(&self.line).map(|frame: DescribedFrame| frame.events)
     }
 }
 

@@ -4,7 +4,7 @@
 //!                 ┌─ publish          one transaction, retried until it is acknowledged or a timeout
 //!   Client ───────┼─ publish_stream   pipelined transactions, acknowledged in order
 //!  (cheap clone)  ├─ stream           follows the timeline without loss or repetition
-//!                 ├─ history, …       pages of the history
+//!                 ├─ events, count    what happened, and how often
 //!                 ├─ state_*          entries: get, put, delete, list, watch
 //!                 ├─ servers, …       the cluster's servers, and changes to them
 //!                 ├─ webhooks, …      webhooks and their deliveries
@@ -32,22 +32,27 @@ mod backoff;
 mod catalog;
 mod client;
 mod config;
+mod count;
+mod described_event;
 mod digests;
 mod discovery;
 mod discovery_schedule;
 mod emitter;
 mod error;
+mod event_pages;
 mod frame_line;
 mod gluster;
 mod health;
 mod history;
 mod history_chain;
+mod history_reader;
 mod http_clients;
 mod item_pages;
 mod lines;
 mod pass;
 mod publish;
 mod publish_stream;
+mod selection;
 mod servers;
 mod snapshot;
 mod state;
@@ -64,9 +69,12 @@ mod webhooks;
 pub use backoff::Backoff;
 pub use client::Client;
 pub use config::{ClientConfig, DEFAULT_ADDRESS, Token};
+pub use count::{CountGroup, CountRequest, CountStep, Counts};
+pub use described_event::DescribedEvent;
 pub use digests::{DamagedFrame, DigestRequest, Digests};
 pub use emitter::{EmitError, Emitter};
 pub use error::{ClientError, ConfigError, TransportCause, Tried};
+pub use event_pages::{EventPage, EventPages, EventsRequest};
 pub use frame_line::FrameLine;
 pub use health::Health;
 pub use history::{HistoryPage, HistoryPlace, HistoryRates, HistoryRequest};
@@ -79,6 +87,7 @@ pub use publish_stream::{
     TransactionSender,
 };
 pub use reqwest::Url;
+pub use selection::{SearchProgress, Selection};
 pub use servers::{Server, Servers, ServersChanged};
 pub use snapshot::{SaveFreshness, SaveRequest, SnapshotPieces, StateRestored};
 pub use state::{Entry, PutOptions};
@@ -87,6 +96,7 @@ pub use state_watch::{StateView, StateWatch};
 pub use status::Status;
 pub use stream::{EventStream, StreamEvent};
 pub use stream_request::{From, StreamRequest};
+pub use tidings_event::{Description, Severity};
 pub use tls::TlsConfig;
 pub use tls_failure::TlsFailure;
 pub use transaction::{Transaction, TransactionError};

@@ -35,7 +35,7 @@ use std::time::Duration;
 use futures_util::Stream;
 use reqwest::header::HeaderMap;
 use reqwest::{Method, Response};
-use tidings_event::{Frame, Index};
+use tidings_event::{Frame, Index, Severity};
 use tokio::time::Instant;
 
 use crate::backoff::{self, Backoff};
@@ -50,10 +50,13 @@ use crate::stream_request::{From, StreamRequest};
 const EXCERPT_BYTES: usize = 80;
 
 /// The agent's code for an index beyond its newest frame.
-const INDEX_AHEAD: &str = "index_ahead";
+pub(crate) const INDEX_AHEAD: &str = "index_ahead";
 
 /// Names the timeline of a response.
 const TIMELINE_HEADER: &str = "x-tidings-timeline";
+
+/// Confirms that the agent selects events by severity. An older one ignores the parameter.
+const SEVERITY_HEADER: &str = "x-tidings-severity";
 
 /// Limit of a timeline's ID. Agents use 26 characters.
 const TIMELINE_BYTES_MAX: usize = 64;
@@ -110,6 +113,8 @@ pub enum StreamEvent {
 pub struct EventStream {
     client: Client,
     request: StreamRequest,
+    severity: Severity,
+    has_summaries: bool,
     position: Position,
     connection: Connection,
     backoff: Backoff,
@@ -173,6 +178,8 @@ impl Client {
             },
             timeline: request.timeline.clone(),
             request,
+            severity: Severity::Info,
+            has_summaries: false,
             connection: Connection::Connecting,
             pending: VecDeque::new(),
             gone_index: None,
@@ -186,6 +193,22 @@ impl Client {
 }
 
 impl EventStream {
+    /// Selects only events of this severity or a worse one. With an older agent, the stream ends with
+    /// [`ClientError::Unsupported`]. Call this before the stream connects.
+    #[must_use]
+    pub fn at_least(mut self, severity: Severity) -> EventStream {
+        self.severity = severity;
+        self
+    }
+
+    /// Asks the agent to add a summary to each event, which [`FrameLine::decode_described`] reads. Call this before
+    /// the stream connects.
+    #[must_use]
+    pub fn with_summaries(mut self) -> EventStream {
+        self.has_summaries = true;
+        self
+    }
+
     /// Connects, for callers that need to know whether the request is valid before the first frame arrives.
     /// [`next`](Self::next) connects as well.
     ///
@@ -331,8 +354,18 @@ impl EventStream {
     async fn connect(&mut self) -> Result<OpenStream, ClientError> {
         let server = self.client.current_server();
         self.server = server.clone();
-        let url = self.request.url(&server, self.next_start());
+        let mut url = self.request.url(&server, self.next_start());
+        let has_severity = self.severity > Severity::Info;
+        url.query_pairs_mut()
+            .extend_pairs(has_severity.then_some(("severity", self.severity.as_str())))
+            .extend_pairs(self.has_summaries.then_some(("summary", "true")));
         let response = server.open(server.request(Method::GET, url)).await?;
+        if has_severity && !response.headers().contains_key(SEVERITY_HEADER) {
+            return Err(ClientError::Unsupported {
+                address: server.address().to_owned(),
+                feature: "selecting events by severity",
+            });
+        }
         let (now, config) = (Instant::now(), server.config());
         Ok(OpenStream {
             response,
@@ -523,7 +556,7 @@ impl EventStream {
 }
 
 /// ID of the timeline of a response.
-fn timeline_of(headers: &HeaderMap) -> Option<String> {
+pub(crate) fn timeline_of(headers: &HeaderMap) -> Option<String> {
     let name = headers.get(TIMELINE_HEADER)?.to_str().ok()?;
     (!name.is_empty() && name.len() <= TIMELINE_BYTES_MAX).then(|| name.to_owned())
 }

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+#[path = "lists/history.rs"]
+mod history;
 mod scripted;
 
 use scripted::{ScriptedAgent, json, respond};
