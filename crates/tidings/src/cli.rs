@@ -12,8 +12,10 @@ use crate::catalog::CatalogArgs;
 use crate::completions::CompletionsArgs;
 use crate::config_check::ConfigCheckArgs;
 use crate::connection::Connection;
+use crate::count::CountArgs;
 use crate::emit::EmitArgs;
 use crate::gluster::GlusterVerb;
+use crate::history::HistoryArgs;
 use crate::issuer::IssuerVerb;
 use crate::listen::ListenArgs;
 use crate::logs::LogsVerb;
@@ -41,6 +43,8 @@ const VERB_GROUPS: [(&str, &[&str]); 7] = [
         "Events and state",
         &[
             "stream",
+            "history",
+            "count",
             "publish",
             "emit",
             "top",
@@ -99,7 +103,7 @@ const VERBS_THAT_IGNORE_CONNECTION: [&str; 5] = [
 ];
 
 /// Verbs for events or entries of one namespace. `webhook` has an option of its own.
-const VERBS_WITH_NAMESPACE: [&str; 4] = ["publish", "state", "stream", "top"];
+const VERBS_WITH_NAMESPACE: [&str; 6] = ["count", "history", "publish", "state", "stream", "top"];
 
 /// One ordered, durable, replayable timeline of everything that happens in a cluster.
 #[derive(Debug, Parser)]
@@ -256,15 +260,38 @@ Examples:
   tidings stream Job:web Node --from beginning
   tidings stream --filter 'Payload.version > 6' --output json | jq .
   tidings stream --since 1h --search '\"connection refused\" -sample'
+  tidings stream --severity error --until 18:00
   tidings stream --from snapshot --count 10
 
-After a lost connection, the stream resumes without losing or repeating an event.")]
+After a lost connection, the stream resumes without losing or repeating an event.
+It ends when the time of --until has passed.")]
     Stream(StreamArgs),
+    /// Print past events, and end
+    #[command(after_help = "\
+Examples:
+  tidings history Job:web --since today
+  tidings history --severity error --limit 20
+  tidings history --since 'yesterday 14:00' --until 14:30 --search word:OOM
+  tidings history Deploy --since 7d --output json | jq -r .Summary.Sentence
+
+Events are in the order of the timeline, the oldest first. Times are in the local time zone.")]
+    History(HistoryArgs),
+    /// Count past events, by fields and over time
+    #[command(after_help = "\
+Examples:
+  tidings count --since today --by type
+  tidings count --severity error --by node --top 10
+  tidings count Allocation --since yesterday --step 1h
+  tidings count Allocation --by type,Payload.Allocation.JobID --output json
+
+Counts are exact. The value - stands for events without that field.")]
+    Count(CountArgs),
     /// Watch events, rates, members, servers and deliveries live
     #[command(after_help = "\
 Examples:
   tidings top
   tidings top --topic Job --topic Node:n1
+  tidings top --severity error
   tidings top --addr s1.example:7480 --filter 'Payload.version > 6'
 
 Keys: q quits, Tab and 1 to 4 switch views, Space pauses, Enter expands an event,
@@ -647,6 +674,11 @@ mod tests {
             vec!["tidings", "publish", "--ndjson", "-", "--key", "k"],
             vec!["tidings", "stream", "--from", "soon"],
             vec!["tidings", "stream", "--count", "0"],
+            vec!["tidings", "stream", "--from", "now", "--since", "1h"],
+            vec!["tidings", "history", "--limit", "1", "--first", "1"],
+            vec!["tidings", "history", "--severity", "bad"],
+            vec!["tidings", "count", "--top", "3"],
+            vec!["tidings", "count", "--step", "500ms"],
             vec!["tidings", "completions", "cmd"],
             vec!["tidings", "verify"],
             vec!["tidings", "verify", "--cluster", "--data-dir", "d"],

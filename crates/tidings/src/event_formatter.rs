@@ -1,80 +1,147 @@
-//! Formats frames as text.
+//! Formats events as text.
 
 use std::fmt::Write as _;
 
 use console::{measure_text_width, truncate_str};
-use tidings_event::{Event, Frame};
+use jiff::tz::TimeZone;
+use tidings_client::{DescribedEvent, Description, Severity};
+use tidings_event::{DEFAULT_NAMESPACE, Event};
 
+use crate::local_time::in_zone;
 use crate::output::{Style, TerminalStyle};
 use crate::printable::printable;
 
-/// Largest widths of the first columns. A longer value shifts only the rest of its own line.
-const TOPIC_WIDTH_MAX: usize = 16;
-const TYPE_WIDTH_MAX: usize = 28;
-const KEY_WIDTH_MAX: usize = 32;
+/// Largest width of a column. A longer value shifts only the rest of its own line.
+const COLUMN_WIDTH_MAX: usize = 36;
+/// Most columns between the time and the sentence.
+const COLUMNS_MAX: usize = 5;
 
 /// Longest part of a payload, in bytes, that is printed where lines are not cut at the terminal's width.
 const PAYLOAD_BYTES_MAX: usize = 4096;
 
+/// The columns between an event's time and its sentence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Layout {
+    /// Topic, type and key.
+    Stream,
+    /// Severity, topic, type, key and node. On a terminal only type and node, because the sentence names the object.
+    History,
+}
+
 /// Formats each event as one line, in columns that widen with the values seen so far:
 ///
 /// ```text
-/// ── 2026-11-22 ──
+/// ── 2026-11-22 CET ──
 ///      7 07:45:47.123 Job    JobRegistered web Job web: running · version 0 · 2 × app
 ///      8 07:45:48.456 Deploy Done          web {"version":7}
 /// ```
 ///
-/// On a terminal, a heading precedes the events of each day, and lines are cut at the terminal's width.
-/// Elsewhere each line has the full timestamp and is complete.
+/// On a terminal, times are local, a heading precedes the events of each day, and lines are cut at the terminal's
+/// width. Warnings and failures have a sign and a color instead, and are not cut. Elsewhere each line has the full
+/// timestamp and is complete.
 #[derive(Debug)]
 pub struct EventFormatter {
+    layout: Layout,
     terminal: TerminalStyle,
+    zone: TimeZone,
     day: String,
-    topic_width: usize,
-    type_width: usize,
-    key_width: usize,
+    widths: [usize; COLUMNS_MAX],
+}
+
+/// An event's columns, and the text after them. All of it is escaped.
+struct Row {
+    cells: Vec<(Style, String)>,
+    text: String,
 }
 
 impl EventFormatter {
-    pub fn new(terminal: TerminalStyle) -> Self {
+    pub fn new(layout: Layout, terminal: TerminalStyle, zone: TimeZone) -> Self {
         Self {
+            layout,
             terminal,
+            zone,
             day: String::new(),
-            topic_width: 0,
-            type_width: 0,
-            key_width: 0,
+            widths: [0; COLUMNS_MAX],
         }
     }
 
-    /// Appends the lines of a frame.
-    pub fn push(&mut self, frame: &Frame, out: &mut String) {
-        for event in &frame.events {
-            self.push_event(event, out);
+    /// Appends a line for each event.
+    pub fn push(&mut self, events: &[DescribedEvent], out: &mut String) {
+        let mut rows = Vec::with_capacity(events.len());
+        for found in events {
+            let summary = found.describe();
+            let row = self.row(&found.event, &summary);
+            for (width, (_, cell)) in self.widths.iter_mut().zip(&row.cells) {
+                *width = (*width).max(measure_text_width(cell)).min(COLUMN_WIDTH_MAX);
+            }
+            rows.push((&found.event, summary.severity, row));
+        }
+        for (event, severity, row) in rows {
+            self.push_line(event, severity, &row, out);
         }
     }
 
-    fn push_event(&mut self, event: &Event, out: &mut String) {
-        let time = self.time(event, out);
-        let topic = printable(&event.topic);
-        let r#type = printable(&event.r#type);
-        let mut key = printable(&event.key).into_owned();
-        if !event.namespace.is_empty() && event.namespace != tidings_event::DEFAULT_NAMESPACE {
-            let _ = write!(key, "@{}", printable(&event.namespace));
-        }
-        let topic_pad = pad(&topic, &mut self.topic_width, TOPIC_WIDTH_MAX);
-        let type_pad = pad(&r#type, &mut self.type_width, TYPE_WIDTH_MAX);
-        let key_pad = pad(&key, &mut self.key_width, KEY_WIDTH_MAX);
+    fn row(&self, event: &Event, summary: &Description) -> Row {
+        let escaped = |text: &str| printable(text).into_owned();
+        let or_dash = |text: &str| escaped(if text.is_empty() { "-" } else { text });
+        let has_sentence = !summary.sentence.is_empty();
+        let mut text = match has_sentence {
+            true => escaped(&summary.sentence),
+            false => payload_summary(event.payload.get()),
+        };
+        let namespace = match event.namespace.as_str() {
+            "" | DEFAULT_NAMESPACE => String::new(),
+            namespace => format!("@{}", printable(namespace)),
+        };
+        let (topic, r#type) = (escaped(&event.topic), escaped(&event.r#type));
+        let key = escaped(&event.key) + &namespace;
+        let cells = match (self.layout, self.terminal.width) {
+            (Layout::Stream, _) => vec![
+                (Style::Cyan, topic),
+                (Style::Bold, r#type),
+                (Style::Yellow, key),
+            ],
+            (Layout::History, None) => vec![
+                (Style::Bold, format!("{:7}", summary.severity.as_str())),
+                (Style::Cyan, topic),
+                (Style::Bold, r#type),
+                (Style::Yellow, or_dash(&key)),
+                (Style::Dim, or_dash(&summary.node)),
+            ],
+            (Layout::History, Some(_)) => {
+                let object = if has_sentence { namespace } else { key };
+                if !object.is_empty() {
+                    text = format!("{object} {text}");
+                }
+                let names_topic =
+                    r#type.starts_with(&topic) || summary.sentence.starts_with(&topic);
+                let kind = match names_topic {
+                    true => r#type,
+                    false => format!("{topic} {type}"),
+                };
+                vec![(Style::Bold, kind), (Style::Cyan, or_dash(&summary.node))]
+            }
+        };
+        Row { cells, text }
+    }
+
+    fn push_line(&mut self, event: &Event, severity: Severity, row: &Row, out: &mut String) {
         let terminal = self.terminal;
-        let line = format!(
-            "{} {} {}{topic_pad} {}{type_pad} {}{key_pad} {}",
-            terminal.paint(Style::Dim, &format!("{:>6}", event.index.get())),
-            terminal.paint(Style::Dim, &time),
-            terminal.paint(Style::Cyan, &topic),
-            terminal.paint(Style::Bold, &r#type),
-            terminal.paint(Style::Yellow, &key),
-            event_summary(event),
-        );
-        match terminal.width {
+        let start = format!("{:>6} {}", event.index.get(), self.time(event, out));
+        let mut line = terminal.paint(Style::Dim, &start);
+        for ((style, cell), width) in row.cells.iter().zip(self.widths) {
+            let padding = width.saturating_sub(measure_text_width(cell));
+            // Writing to a String cannot fail.
+            let _ = write!(line, " {}{:padding$}", terminal.paint(*style, cell), "");
+        }
+        let marked = |style, sign| terminal.paint(style, format!("{sign} {}", row.text).trim_end());
+        let (text, width) = match (terminal.width, severity) {
+            (Some(_), Severity::Error) => (marked(Style::Red, '✗'), None),
+            (Some(_), Severity::Warning) => (marked(Style::Yellow, '!'), None),
+            (width, _) => (row.text.clone(), width),
+        };
+        let line = format!("{line} {text}");
+        match width {
             Some(width) => out.push_str(&truncate_str(line.trim_end(), width, "…")),
             None => out.push_str(line.trim_end()),
         }
@@ -83,40 +150,18 @@ impl EventFormatter {
 
     /// The time of an event. On a terminal, first adds a heading if a new day begins.
     fn time(&mut self, event: &Event, out: &mut String) -> String {
-        let Some(time) = event.time else {
-            return "-".to_owned();
+        let time = match (event.time, self.terminal.width) {
+            (None, _) => return "-".to_owned(),
+            (Some(time), None) => return time.to_string(),
+            (Some(time), Some(_)) => in_zone(time, &self.zone),
         };
-        // 2026-11-22T07:45:47.123456Z
-        let text = time.to_string();
-        let (Some(day), Some(clock), true) = (
-            text.get(..10),
-            text.get(11..23),
-            self.terminal.width.is_some(),
-        ) else {
-            return text;
-        };
+        let day = time.strftime("%F %Z").to_string();
         if day != self.day {
-            let line = format!("── {day} ──");
-            out.push_str(&self.terminal.paint(Style::Dim, &line));
+            out.push_str(&self.terminal.paint(Style::Dim, &format!("── {day} ──")));
             out.push('\n');
-            day.clone_into(&mut self.day);
+            self.day = day;
         }
-        clock.to_owned()
-    }
-}
-
-/// The spaces that pad a cell to its column, which widens up to a limit.
-fn pad(cell: &str, width: &mut usize, width_max: usize) -> String {
-    let cell_width = measure_text_width(cell);
-    *width = (*width).max(cell_width).min(width_max);
-    " ".repeat(width.saturating_sub(cell_width))
-}
-
-/// A sentence about the event. If there is none for its topic, the payload.
-fn event_summary(event: &Event) -> String {
-    match event.summary() {
-        Some(summary) => printable(&summary.to_string()).into_owned(),
-        None => payload_summary(event.payload.get()),
+        time.strftime("%T%.3f").to_string()
     }
 }
 
@@ -142,17 +187,46 @@ mod tests {
         {"Index":7,"Topic":"Node","Type":"Up","Key":"evil\u001b[2J\nkey","Namespace":"ops","FilterKeys":null,"Id":"b","Time":"2026-11-23T00:00:00.000001Z","Node":"n1","Source":"api","Payload":null}
     ]}"#;
 
-    fn text(terminal: TerminalStyle) -> String {
+    fn format(layout: Layout, terminal: TerminalStyle, frame: &str) -> String {
+        #[derive(serde::Deserialize)]
+        struct Frame {
+            #[serde(rename = "Events")]
+            events: Vec<DescribedEvent>,
+        }
+        let Frame { events } = serde_json::from_str(frame).unwrap();
         let mut out = String::new();
-        EventFormatter::new(terminal).push(&serde_json::from_str(FRAME).unwrap(), &mut out);
+        let zone = TimeZone::posix("CET-1").unwrap();
+        EventFormatter::new(layout, terminal, zone).push(&events, &mut out);
         out
+    }
+
+    fn text(terminal: TerminalStyle) -> String {
+        format(Layout::Stream, terminal, FRAME)
+    }
+
+    #[test]
+    fn history_shows_the_agents_summary_and_marks_failures() {
+        let frame = r#"{"Events":[{"Index":7,"Topic":"Backup","Type":"Failed","Key":"orders",
+            "Time":"2026-11-22T07:45:47.123456Z","Payload":{},"Summary":{"Sentence":"Backup of orders: disk full",
+            "Title":"","Details":[],"Severity":"error","Subject":"orders","Node":"db-1"}}]}"#;
+        assert_eq!(
+            format(Layout::History, TerminalStyle::PLAIN, frame),
+            "     7 2026-11-22T07:45:47.123456Z error   Backup Failed orders db-1 Backup of orders: disk full\n"
+        );
+        let terminal = TerminalStyle {
+            colors: true,
+            width: Some(40),
+        };
+        let text = format(Layout::History, terminal, frame);
+        let failure = "\u{1b}[31m✗ Backup of orders: disk full\u{1b}[0m\n";
+        assert!(text.ends_with(failure), "{text}");
     }
 
     #[test]
     fn piped_output_is_complete() {
         assert_eq!(
             text(TerminalStyle::PLAIN),
-            "     7 2026-11-22T07:45:47.123456Z Job JobRegistered web {\"Job\":{\"ID\":\"web\",\"Text\":\"a longer text that does not fit into a narrow window\"}}\n     7 2026-11-23T00:00:00.000001Z Node Up            evil\\u{1b}[2J\\nkey@ops\n"
+            "     7 2026-11-22T07:45:47.123456Z Job  JobRegistered web                    {\"Job\":{\"ID\":\"web\",\"Text\":\"a longer text that does not fit into a narrow window\"}}\n     7 2026-11-23T00:00:00.000001Z Node Up            evil\\u{1b}[2J\\nkey@ops\n"
         );
     }
 
@@ -161,9 +235,7 @@ mod tests {
         let frame = r#"{"Index":7,"Events":[{"Index":7,"Topic":"Deployment","Type":"PlanResult","Key":"db91",
             "Payload":{"OriginIndex":19,"Deployment":{"JobID":"web\u001b[2J","Status":"successful",
             "TaskGroups":{"app":{"DesiredTotal":1,"HealthyAllocs":1}}}}}]}"#;
-        let mut out = String::new();
-        let frame = serde_json::from_str(frame).unwrap();
-        EventFormatter::new(TerminalStyle::PLAIN).push(&frame, &mut out);
+        let out = format(Layout::Stream, TerminalStyle::PLAIN, frame);
         let sentence = "Deployment of web\\u{1b}[2J: successful · app: 1 of 1 healthy\n";
         assert!(out.ends_with(sentence), "{out}");
     }
@@ -177,7 +249,7 @@ mod tests {
         let text = text(terminal);
         assert_eq!(
             text,
-            "── 2026-11-22 ──\n     7 07:45:47.123 Job JobRegistered web {\"Job\":{\"ID\":\"web…\n── 2026-11-23 ──\n     7 00:00:00.000 Node Up            evil\\u{1b}[2J\\nkey@o…\n"
+            "── 2026-11-22 CET ──\n     7 08:45:47.123 Job  JobRegistered web                 …\n── 2026-11-23 CET ──\n     7 01:00:00.000 Node Up            evil\\u{1b}[2J\\nkey@o…\n"
         );
         assert!(text.lines().all(|line| measure_text_width(line) <= 60));
     }

@@ -1,5 +1,7 @@
 //! Waits for Ctrl-C or SIGTERM.
 
+use std::process::ExitCode;
+
 use anyhow::Context as _;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
@@ -25,6 +27,24 @@ impl Interrupt {
         tokio::select! {
             _ = self.interrupt.recv() => {}
             _ = self.terminate.recv() => {}
+        }
+    }
+}
+
+/// Runs a command that ends by itself. A signal stops it, and is a failure, because the answer is incomplete.
+pub async fn until_interrupted(
+    command: impl Future<Output = anyhow::Result<()>>,
+) -> anyhow::Result<ExitCode> {
+    let mut interrupt = Interrupt::install()?;
+    let result = tokio::select! {
+        result = command => Some(result),
+        () = interrupt.wait() => None,
+    };
+    match result {
+        Some(result) => result.map(|()| ExitCode::SUCCESS),
+        None => {
+            eprintln!("interrupted: the answer is incomplete");
+            Ok(ExitCode::FAILURE)
         }
     }
 }

@@ -7,6 +7,7 @@
 
 mod agent;
 mod agent_message;
+mod answer_notes;
 mod app;
 mod banner;
 mod catalog;
@@ -15,6 +16,7 @@ mod completions;
 mod config_check;
 mod confirmation;
 mod connection;
+mod count;
 mod deliveries;
 mod description_file;
 mod emit;
@@ -22,9 +24,11 @@ mod event_file;
 mod event_formatter;
 mod failure;
 mod gluster;
+mod history;
 mod interrupt;
 mod issuer;
 mod listen;
+mod local_time;
 mod logs;
 mod man;
 #[cfg(target_os = "linux")]
@@ -39,6 +43,8 @@ mod publish_lines;
 mod random_key;
 mod rebuild;
 mod reporters;
+mod search_progress;
+mod selection;
 mod serf;
 mod server;
 mod snapshot;
@@ -98,6 +104,8 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         Verb::Config(ConfigVerb::Check(args)) => config_check::run(args),
         Verb::Emit(args) => block_on(emit::run(args)),
         Verb::Publish(args) => block_on(publish::run(args, connection.client()?)),
+        Verb::History(args) => block_on(history::run(args, connection.client()?)),
+        Verb::Count(args) => block_on(count::run(args, connection.client()?)),
         Verb::Stream(args) => block_on(stream::run(args, connection.client()?)),
         Verb::Top(args) => block_on(top::run(args, connection.client()?)),
         Verb::State(verb) => block_on(state::run(verb, connection.client()?)),

@@ -4,6 +4,7 @@ use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Color, Style, Stylize as _};
 use ratatui::text::{Line, Span};
+use tidings_client::Severity;
 
 use super::model::{FilterField, Model, View};
 use super::rates::TopicRate;
@@ -71,6 +72,17 @@ fn headline(model: &Model) -> Line<'_> {
     }
     parts.push(Span::styled("  index ", FAINT));
     parts.push(format_number(model.events.newest().get()).into());
+    if model.filter.severity > Severity::Info {
+        parts.push(Span::styled("  severity ", FAINT));
+        parts.push(model.filter.severity.as_str().into());
+    }
+    if let Some(search) = &model.filter.search {
+        parts.push(Span::styled("  search ", FAINT));
+        parts.push(printable(search).into());
+    }
+    if let Some(percent) = model.events.searched_percent() {
+        parts.push(Span::styled(format!("  searched {percent}%"), FAINT));
+    }
     Line::from(parts)
 }
 

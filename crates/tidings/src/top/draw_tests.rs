@@ -2,14 +2,14 @@ use ratatui::Terminal;
 use ratatui::backend::TestBackend;
 use ratatui::crossterm::event::{KeyCode, KeyEvent};
 use serde_json::{Value, json};
-use tidings_client::HistoryRequest;
+use tidings_client::Selection;
 
 use super::super::model::{Model, Update};
 use super::{draw, rate};
 
 /// A model with every kind of data.
 fn model() -> Model {
-    let mut model = Model::new("http://s1:7480".to_owned(), HistoryRequest::default());
+    let mut model = Model::new("http://s1:7480".to_owned(), Selection::default());
     let event = |index: u64, topic: &str, key: &str, payload: Value| {
         json!({ "Index": index, "Events": [{ "Index": index, "Topic": topic, "Type": "Started", "Key": key,
             "Namespace": "default", "FilterKeys": null, "Id": "i", "Time": "2026-11-22T07:45:47.123456Z",
@@ -19,7 +19,8 @@ fn model() -> Model {
         event(4710, "Deploy", "web", json!({ "version": 7 })),
         event(4711, "Volume", "gv1\u{202e}\u{1b}[2J", Value::Null),
     ];
-    let page = json!({ "Oldest": 1, "Newest": 4711, "From": 4710, "To": 4711, "Frames": frames });
+    let page =
+        json!({ "Oldest": 4710, "Newest": 4711, "From": 4710, "To": 4711, "Frames": frames });
     let rates = json!({ "From": "2026-11-22T07:45:40.000000Z", "StepMs": 2000, "Exact": [true, true, true, false],
         "Topics": { "Deploy": [0, 4, 8, 2], "": [1, 0, 0, 0] } });
     let member = |name: &str, status: &str| {
@@ -34,7 +35,10 @@ fn model() -> Model {
         "LastError": { "Error": "503 busy" } });
     let filter = model.filter.clone();
     let updates = [
-        Update::Events(filter.clone(), Ok(serde_json::from_value(page).unwrap())),
+        Update::Events(
+            filter.clone(),
+            Ok(serde_json::from_str(&page.to_string()).unwrap()),
+        ),
         Update::Rates(filter, Ok(serde_json::from_value(rates).unwrap())),
         Update::Members(Ok(serde_json::from_value(json!([
             member("n1", "alive"),

@@ -2,13 +2,13 @@
 
 use std::collections::VecDeque;
 
-use tidings_client::{HistoryPage, HistoryPlace};
-use tidings_event::{Event, Frame, Index, Timestamp};
+use tidings_client::{DescribedEvent, EventPage, HistoryPlace, Severity};
+use tidings_event::{Index, Timestamp};
 
 /// Number of lines to keep, which fill many screens.
 const LINES_MAX: usize = 1000;
 /// Frames per request. If more arrive in the half second between two requests, a person cannot read them all.
-const FRAMES_PER_PAGE: u16 = 500;
+pub const FRAMES_PER_PAGE: u16 = 500;
 /// Longest part of a payload to keep, in bytes.
 const PAYLOAD_BYTES_MAX: usize = 16 << 10;
 
@@ -23,8 +23,11 @@ pub struct DisplayedEvent {
     pub namespace: String,
     pub node: String,
     pub source: String,
-    /// A sentence about the event and the node that it is about, if there is one for its topic.
-    pub summary: Option<(String, String)>,
+    /// A sentence about the event; empty if there is none for its topic.
+    pub sentence: String,
+    /// The node that the event is about, which may differ from the one that sent it.
+    pub subject_node: String,
+    pub severity: Severity,
     /// JSON, cut at the limit.
     pub payload: String,
 }
@@ -47,7 +50,12 @@ pub struct Events {
     lines: VecDeque<Line>,
     /// The last frame that was read.
     to: Option<Index>,
+    /// The first frame that was read, while earlier ones may match.
+    from: Option<Index>,
+    oldest: Index,
     newest: Index,
+    /// Why the filter could not be evaluated for events.
+    notice: Option<String>,
 }
 
 impl Events {
@@ -79,8 +87,45 @@ impl Events {
         }
     }
 
+    /// The index before which to search, until the list fills many screens or the whole history has been searched.
+    pub fn earlier_request(&self) -> Option<Index> {
+        let has_room = self.lines.len() < usize::from(FRAMES_PER_PAGE);
+        self.from.filter(|_| has_room)
+    }
+
+    /// How much of the history has been searched, while the search goes on.
+    pub fn searched_percent(&self) -> Option<u64> {
+        let frames_from = |first: Index| self.newest.next().get().saturating_sub(first.get());
+        (frames_from(self.earlier_request()?) * 100).checked_div(frames_from(self.oldest))
+    }
+
+    pub fn notice(&self) -> Option<&str> {
+        self.notice.as_deref()
+    }
+
+    /// Adds the response to an [`earlier_request`](Self::earlier_request).
+    pub fn add_earlier_page(&mut self, page: EventPage) {
+        // The list may have been cleared since the request. After retention, the page begins at the oldest frame.
+        let before = self.earlier_request();
+        if before.map(|before| before.max(page.oldest)) != Some(page.to.next()) {
+            return;
+        }
+        self.note_start(&page);
+        let events = page.events.into_iter().rev().map(DisplayedEvent::new);
+        self.lines
+            .extend(events.map(|event| Line::Event(Box::new(event))));
+        self.lines.truncate(LINES_MAX);
+    }
+
+    /// Remembers where the search continues after a page that was read backwards.
+    fn note_start(&mut self, page: &EventPage) {
+        let has_more = page.more != Some(false) && page.from > page.oldest;
+        (self.from, self.oldest) = (has_more.then_some(page.from), page.oldest);
+        self.notice.clone_from(&page.notice);
+    }
+
     /// Adds the frames of a response.
-    pub fn add_page(&mut self, page: HistoryPage, is_paused: bool) {
+    pub fn add_page(&mut self, page: EventPage, is_paused: bool) {
         if page.newest < self.newest {
             // The timeline was replaced by another one, so the old events are meaningless.
             *self = Events::default();
@@ -89,13 +134,16 @@ impl Events {
         if is_paused && self.to.is_some() {
             return;
         }
+        match self.to {
+            None => self.note_start(&page),
+            Some(_) => self.notice = page.notice.or(self.notice.take()),
+        }
         let seen = self.to.unwrap_or(page.from.previous());
-        if page.from > seen.next() {
+        if page.from > seen.next() && page.more != Some(false) {
             let (from, to) = (seen.next(), page.from.previous());
             self.lines.push_front(Line::Skipped { from, to });
         }
-        let new = page.frames.into_iter().filter(|frame| frame.index > seen);
-        for event in new.flat_map(|frame: Frame| frame.events) {
+        for event in page.events.into_iter().filter(|it| it.event.index > seen) {
             let event = Box::new(DisplayedEvent::new(event));
             self.lines.push_front(Line::Event(event));
         }
@@ -105,8 +153,8 @@ impl Events {
 }
 
 impl DisplayedEvent {
-    fn new(event: Event) -> DisplayedEvent {
-        let summary = event.summary().map(|it| (it.to_string(), it.node));
+    fn new(found: DescribedEvent) -> DisplayedEvent {
+        let (summary, event) = (found.describe(), found.event);
         let payload = event.payload.get();
         let mut text = payload[..payload.floor_char_boundary(PAYLOAD_BYTES_MAX)].to_owned();
         if text.len() < payload.len() {
@@ -121,7 +169,9 @@ impl DisplayedEvent {
             namespace: event.namespace,
             node: event.node,
             source: event.source,
-            summary,
+            sentence: summary.sentence,
+            subject_node: summary.node,
+            severity: summary.severity,
             payload: text,
         }
     }
@@ -133,7 +183,7 @@ mod tests {
 
     use super::*;
 
-    fn page(newest: u64, from: u64, to: u64) -> HistoryPage {
+    fn page(newest: u64, from: u64, to: u64) -> EventPage {
         let frames: Vec<_> = (from..=to)
             .map(|index| {
                 json!({ "Index": index, "Events": [{ "Index": index, "Topic": "T", "Type": "Y",
@@ -141,10 +191,9 @@ mod tests {
                 "Node": "n", "Source": "s", "Payload": null }] })
             })
             .collect();
-        serde_json::from_value(
-            json!({ "Oldest": 1, "Newest": newest, "From": from, "To": to, "Frames": frames }),
-        )
-        .unwrap()
+        let page =
+            json!({ "Oldest": 1, "Newest": newest, "From": from, "To": to, "Frames": frames });
+        serde_json::from_str(&page.to_string()).unwrap()
     }
 
     fn keys(events: &Events) -> Vec<String> {
@@ -165,6 +214,20 @@ mod tests {
         assert_eq!(events.next_request(false).0, HistoryPlace::After(Index(3)));
         events.add_page(page(5, 4, 5), false);
         assert_eq!(keys(&events), ["5", "4", "3", "2"]);
+    }
+
+    #[test]
+    fn search_continues_to_the_oldest_frame() {
+        let mut events = Events::default();
+        events.add_page(page(4, 4, 4), false);
+        assert_eq!(events.earlier_request(), Some(Index(4)));
+        assert_eq!(events.searched_percent(), Some(25));
+        events.add_earlier_page(page(4, 2, 3));
+        // A repeated response.
+        events.add_earlier_page(page(4, 2, 3));
+        events.add_earlier_page(page(4, 1, 1));
+        assert_eq!(keys(&events), ["4", "3", "2", "1"]);
+        assert_eq!(events.earlier_request(), None);
     }
 
     #[test]

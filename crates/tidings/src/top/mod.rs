@@ -20,7 +20,7 @@ use std::process::ExitCode;
 use anyhow::Context as _;
 use clap::Args;
 use ratatui::crossterm::event::Event;
-use tidings_client::{Client, HistoryRequest};
+use tidings_client::Client;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, watch};
 
@@ -29,6 +29,8 @@ use self::polling::PollRequest;
 use self::screen::Screen;
 use crate::failure::UsageError;
 use crate::interrupt::Interrupt;
+use crate::local_time;
+use crate::selection::ContentArgs;
 
 /// Updates that can wait while the screen is drawn.
 const UPDATES_MAX: usize = 16;
@@ -39,12 +41,8 @@ pub struct TopArgs {
     /// Show only this topic, or only this key of it (repeatable) [default: all topics]
     #[arg(long = "topic", value_name = "TOPIC[:KEY]")]
     pub topics: Vec<String>,
-    /// Show only events with these words anywhere, such as 'deploy "connection refused" -sample key:web'
-    #[arg(long, value_name = "WORDS", allow_hyphen_values = true)]
-    pub search: Option<String>,
-    /// Show only events that match this CEL expression, such as 'Type == "Up" && Payload.n > 1'
-    #[arg(long, value_name = "CEL")]
-    pub filter: Option<String>,
+    #[command(flatten)]
+    pub content: ContentArgs,
 }
 
 pub async fn run(args: TopArgs, client: Client) -> anyhow::Result<ExitCode> {
@@ -58,16 +56,10 @@ pub async fn run(args: TopArgs, client: Client) -> anyhow::Result<ExitCode> {
         .await
         .context("cannot connect to the agent")?;
     let namespace = client.config().namespace.clone();
-    let request = HistoryRequest {
-        topics: args.topics,
-        namespace: Some(namespace.unwrap_or_else(|| "*".to_owned())),
-        filter: args.filter,
-    };
-    let request = match &args.search {
-        Some(search) => request.search(search),
-        None => request,
-    };
-    let mut model = Model::new(client.address(), request);
+    let mut selection = args.content.into_selection(args.topics);
+    selection.namespace = Some(namespace.unwrap_or_else(|| "*".to_owned()));
+    let mut model = Model::new(client.address(), selection);
+    model.zone = Some(local_time::zone());
     let (request, requests) = watch::channel(PollRequest::of(&model));
     let (sender, mut updates) = mpsc::channel(UPDATES_MAX);
     polling::start_polling(&client, &requests, &sender);

@@ -1,8 +1,9 @@
 //! The state of `tidings top`. It only depends on keys and updates; it uses no clock, terminal or network.
 
+use jiff::tz::TimeZone;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 use serde_json::Value;
-use tidings_client::{Entry, HistoryPage, HistoryRates, HistoryRequest, Servers};
+use tidings_client::{Entry, EventPage, HistoryRates, Selection, Servers};
 
 use super::events::Events;
 use super::rates::Rates;
@@ -28,8 +29,10 @@ impl View {
 
 /// A response of the agent, or an error message.
 pub enum Update {
-    Events(HistoryRequest, Result<HistoryPage, String>),
-    Rates(HistoryRequest, Result<HistoryRates, String>),
+    Events(Selection, Result<EventPage, String>),
+    /// A page before the oldest event in the list.
+    Earlier(Selection, Result<EventPage, String>),
+    Rates(Selection, Result<HistoryRates, String>),
     Members(Result<Vec<Entry>, String>),
     Servers(Result<Servers, String>),
     Deliveries(Result<Value, String>),
@@ -61,8 +64,10 @@ pub enum Next {
 pub struct Model {
     /// The address of the agent.
     pub address: String,
+    /// The zone in which times are shown; UTC by default.
+    pub zone: Option<TimeZone>,
     pub view: View,
-    pub filter: HistoryRequest,
+    pub filter: Selection,
     pub is_paused: bool,
     pub events: Events,
     pub rates: Rates,
@@ -103,7 +108,7 @@ impl<T> Latest<T> {
 }
 
 impl Model {
-    pub fn new(address: String, filter: HistoryRequest) -> Model {
+    pub fn new(address: String, filter: Selection) -> Model {
         Model {
             address,
             filter,
@@ -121,11 +126,15 @@ impl Model {
                 }
                 Err(problem) => self.problem = Some(problem),
             },
+            Update::Earlier(filter, response) if filter == self.filter => match response {
+                Ok(page) => self.events.add_earlier_page(page),
+                Err(problem) => self.problem = Some(problem),
+            },
             Update::Rates(filter, Ok(rates)) if filter == self.filter => {
                 self.rates.add_counts(&rates)
             }
             // If the agent is unreachable, the requests for events report it.
-            Update::Events(..) | Update::Rates(..) => {}
+            Update::Events(..) | Update::Earlier(..) | Update::Rates(..) => {}
             Update::Members(response) => self.members.update(response),
             Update::Servers(response) => self.servers.update(response),
             Update::Deliveries(response) => self.deliveries.update(response),
@@ -292,12 +301,12 @@ mod tests {
         }
     }
 
-    fn page(newest: u64) -> HistoryPage {
+    fn page(newest: u64) -> EventPage {
         let event = json!({ "Index": newest, "Topic": "T", "Type": "Y", "Key": "k", "Namespace": "default",
             "FilterKeys": null, "Id": "i", "Node": "n", "Source": "s", "Payload": null });
         let frame = json!({ "Index": newest, "Events": [event] });
         let page = json!({ "Oldest": 1, "Newest": newest, "From": newest, "To": newest, "Frames": [frame] });
-        serde_json::from_value(page).unwrap()
+        serde_json::from_str(&page.to_string()).unwrap()
     }
 
     #[test]

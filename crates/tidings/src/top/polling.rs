@@ -3,11 +3,14 @@
 use std::future::Future;
 use std::time::{Duration, SystemTime};
 
-use tidings_client::{Client, ClientError, HistoryPlace, HistoryRequest, ListRequest};
+use tidings_client::{
+    Client, ClientError, HistoryPlace, HistoryRequest, ListRequest, Selection, Severity,
+};
 use tidings_error_chain::error_chain;
-use tidings_event::Timestamp;
+use tidings_event::{Index, Timestamp};
 use tokio::sync::{mpsc, watch};
 
+use super::events::FRAMES_PER_PAGE;
 use super::model::{Model, Update};
 use super::rates::STEP;
 
@@ -19,9 +22,11 @@ const SLOW_INTERVAL: Duration = Duration::from_secs(2);
 /// What the model needs next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PollRequest {
-    pub filter: HistoryRequest,
+    pub filter: Selection,
     place: HistoryPlace,
     frames: u16,
+    /// The index before which to search for earlier events.
+    earlier: Option<Index>,
     rates: (Timestamp, Timestamp),
 }
 
@@ -32,6 +37,7 @@ impl PollRequest {
             filter: model.filter.clone(),
             place,
             frames,
+            earlier: model.events.earlier_request(),
             rates: model.rates.next_range(SystemTime::now().into()),
         }
     }
@@ -48,7 +54,7 @@ pub fn start_polling(
         let client = shared.clone();
         async move {
             let page = client
-                .history(&request.filter, request.place, request.frames)
+                .event_page(&request.filter, request.place, request.frames)
                 .await;
             Update::Events(request.filter, or_message(page))
         }
@@ -64,7 +70,9 @@ pub fn start_polling(
         let client = shared.clone();
         async move {
             let (from, to) = request.rates;
-            let rates = client.history_rates(&request.filter, from, to, STEP).await;
+            let rates = client
+                .history_rates(&for_rates(&request.filter), from, to, STEP)
+                .await;
             Update::Rates(request.filter, or_message(rates))
         }
     };
@@ -91,7 +99,49 @@ pub fn start_polling(
         updates.clone(),
         deliveries,
     ));
+    tokio::spawn(search_earlier(
+        client.clone(),
+        requests.clone(),
+        updates.clone(),
+    ));
     tokio::spawn(watch_members(client.clone(), updates.clone()));
+}
+
+/// Rates have no parameter for the severity, so it becomes a search.
+fn for_rates(selection: &Selection) -> HistoryRequest {
+    let request = HistoryRequest {
+        topics: selection.topics.clone(),
+        namespace: selection.namespace.clone(),
+        filter: selection.filter_with_search(),
+    };
+    match selection.severity {
+        Severity::Info => request,
+        severity => request.search(&format!("severity:{severity}")),
+    }
+}
+
+/// Requests one earlier page after the other, as long as the model asks for them.
+async fn search_earlier(
+    client: Client,
+    mut requests: watch::Receiver<PollRequest>,
+    updates: mpsc::Sender<Update>,
+) {
+    loop {
+        let now = requests.borrow_and_update().clone();
+        if let Some(index) = now.earlier {
+            let place = HistoryPlace::Before(index);
+            let page = client.event_page(&now.filter, place, FRAMES_PER_PAGE).await;
+            let update = Update::Earlier(now.filter.clone(), or_message(page));
+            if updates.send(update).await.is_err() {
+                return;
+            }
+        }
+        // After a failure the request stays the same, and is repeated after the interval.
+        let changed = requests.wait_for(|it| it.earlier != now.earlier || it.filter != now.filter);
+        if let Ok(Err(_)) = tokio::time::timeout(SLOW_INTERVAL, changed).await {
+            return;
+        }
+    }
 }
 
 /// Sends a request and its response again and again, after an interval or as soon as the filter changes.

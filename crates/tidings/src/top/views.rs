@@ -1,16 +1,18 @@
 //! Draws the lower part of the screen: events, members, servers or deliveries.
 
+use jiff::tz::TimeZone;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Style, Stylize as _};
 use ratatui::text::{Line, Span};
 use ratatui::widgets::{Block, Borders, Cell, Paragraph, Row, Table, TableState, Wrap};
 use serde_json::Value;
-use tidings_client::{Entry, Server};
+use tidings_client::{Entry, Server, Severity};
 
 use super::draw::{FAINT, color};
 use super::events::{self, DisplayedEvent};
 use super::model::{Latest, Model, View};
+use crate::local_time::in_zone;
 use crate::output::format_number;
 use crate::printable::printable;
 
@@ -111,13 +113,15 @@ fn draw_events(model: &Model, area: Rect, frame: &mut Frame<'_>) {
     ];
     // Format only the lines that can be visible.
     let rows = lines.iter().take(model.selected + usize::from(list.height));
-    draw_table(model, &columns, rows.map(line).collect(), None, list, frame);
+    let zone = model.zone.clone().unwrap_or(TimeZone::UTC);
+    let rows = rows.map(|one| line(one, &zone));
+    draw_table(model, &columns, rows.collect(), None, list, frame);
     if let Some(event) = selected {
         draw_detail(event, detail, frame);
     }
 }
 
-fn line(line: &events::Line) -> Row<'_> {
+fn line<'a>(line: &'a events::Line, zone: &TimeZone) -> Row<'a> {
     let event = match line {
         events::Line::Event(event) => event,
         events::Line::Skipped { from, to } => {
@@ -125,23 +129,26 @@ fn line(line: &events::Line) -> Row<'_> {
             return Row::new(["…".into(), Cell::from(""), Cell::from(sentence)]).style(FAINT);
         }
     };
-    // 2026-11-22T07:45:47.123456Z
-    let time = event.time.map(|time| time.to_string());
-    let clock = time
-        .as_deref()
-        .and_then(|time| time.get(11..23))
-        .unwrap_or("–");
-    let (node, summary) = match &event.summary {
-        Some((sentence, node)) => (node, printable(sentence).into_owned()),
-        None => (&event.node, payload_summary(&event.payload)),
+    let clock = match event.time {
+        Some(time) => in_zone(time, zone).strftime("%T%.3f").to_string(),
+        None => "–".to_owned(),
+    };
+    let summary = match event.sentence.as_str() {
+        "" => payload_summary(&event.payload),
+        sentence => printable(sentence).into_owned(),
+    };
+    let summary = match event.severity {
+        Severity::Error => Cell::from(format!("✗ {summary}")).red(),
+        Severity::Warning => Cell::from(format!("! {summary}")).yellow(),
+        Severity::Info => Cell::from(summary).style(FAINT),
     };
     Row::new([
-        Cell::from(clock.to_owned()).style(FAINT),
+        Cell::from(clock).style(FAINT),
         Cell::from(printable(&event.topic)).style(color(&event.topic)),
         printable(&event.r#type).into(),
         Cell::from(printable(&event.key)).bold(),
-        Cell::from(printable(node)).style(FAINT),
-        Cell::from(summary).style(FAINT),
+        Cell::from(printable(&event.subject_node)).style(FAINT),
+        summary,
     ])
 }
 
@@ -168,8 +175,11 @@ fn draw_detail(event: &DisplayedEvent, area: Rect, frame: &mut Frame<'_>) {
         fact("namespace", &event.namespace),
         fact("node", &format!("{}, by {}", event.node, event.source)),
     ];
-    if let Some((sentence, _)) = &event.summary {
-        text.insert(0, Line::from(printable(sentence).into_owned()).bold());
+    if !event.sentence.is_empty() {
+        text.insert(
+            0,
+            Line::from(printable(&event.sentence).into_owned()).bold(),
+        );
     }
     // A payload that was cut is no longer valid JSON, and shown unchanged.
     let payload = serde_json::from_str::<Value>(&event.payload);
@@ -204,7 +214,10 @@ fn draw_table(
     if rows.is_empty() || problem.is_some() {
         let sentence = match (problem, model.view) {
             (Some(problem), _) => format!("outdated: {}", printable(problem)),
-            (None, View::Events) => "no matching events yet".to_owned(),
+            (None, View::Events) => match model.events.notice() {
+                Some(notice) => format!("no matching events yet: {}", printable(notice)),
+                None => "no matching events yet".to_owned(),
+            },
             (None, View::Members) => "this cluster has no pool".to_owned(),
             (None, View::Servers) => "loading…".to_owned(),
             (None, View::Deliveries) => {

@@ -1,23 +1,31 @@
 //! `tidings stream`: follows the timeline.
 
+mod filter_check;
+mod range;
+
 use std::io::{self, BufWriter, IsTerminal as _, Write as _};
+use std::pin::pin;
 use std::process::ExitCode;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use anyhow::Context as _;
 use clap::Args;
 use tidings_client::{
-    Client, ClientConfig, ClientError, FrameLine, From, StreamEvent, StreamRequest,
+    Client, ClientConfig, ClientError, FrameLine, From, Selection, StreamEvent, StreamRequest,
 };
 use tidings_error_chain::error_chain;
+use tidings_event::Timestamp;
+use tidings_typed_time::TypedTime;
 use tokio::time::Instant;
 
-use crate::event_formatter::EventFormatter;
-use crate::failure;
+use crate::event_formatter::{EventFormatter, Layout};
+use crate::failure::{self, UsageError};
 use crate::interrupt::Interrupt;
+use crate::local_time;
 use crate::output::{Format, TerminalStyle};
 use crate::printable::{printable, printable_output};
-use crate::start::{PointInTime, Start};
+use crate::selection::SelectionArgs;
+use crate::start::Start;
 
 /// Size of the output buffer, in bytes.
 const OUTPUT_BYTES: usize = 64 * 1024;
@@ -31,25 +39,12 @@ const QUIET_TIME: Duration = Duration::from_millis(500);
 /// The arguments of `tidings stream`.
 #[derive(Args, Debug)]
 pub struct StreamArgs {
-    /// Show only these topics, or only these keys of them [default: all topics]
-    #[arg(value_name = "TOPIC[:KEY]")]
-    pub topics: Vec<String>,
-    /// The same as an argument
-    #[arg(long = "topic", value_name = "TOPIC[:KEY]")]
-    pub more_topics: Vec<String>,
+    #[command(flatten)]
+    pub selection: SelectionArgs,
     /// Where to start: beginning, now, snapshot (the current state, then its changes), backlog (the
-    /// newest 100 events), an index, or a time such as 2026-11-22T07:45:00Z [default: backlog]
-    #[arg(long, value_name = "WHERE")]
+    /// newest 100 events), an index, or a time [default: backlog]
+    #[arg(long, value_name = "WHERE", conflicts_with = "since")]
     pub from: Option<Start>,
-    /// Start with the events since then: a duration such as 30m, 1h or 7d, or a time
-    #[arg(long, value_name = "TIME", conflicts_with = "from")]
-    pub since: Option<PointInTime>,
-    /// Show only events with these words anywhere, such as 'deploy "connection refused" -sample key:web'
-    #[arg(long, value_name = "WORDS", allow_hyphen_values = true)]
-    pub search: Option<String>,
-    /// Show only events that match this CEL expression, such as 'Type == "Up" && Payload.n > 1'
-    #[arg(long, value_name = "CEL")]
-    pub filter: Option<String>,
     /// Output format; json prints each frame unchanged on its own line
     #[arg(long, value_enum, default_value_t, value_name = "FORMAT")]
     pub output: Format,
@@ -73,28 +68,28 @@ pub async fn run(args: StreamArgs, client: Client) -> anyhow::Result<ExitCode> {
         None => client,
     };
     let mut interrupt = Interrupt::install()?;
-    let start = args.since.map(Start::Time).or(args.from);
-    let from = match start {
-        Some(start) => start.resolve(&client).await?,
-        None => From::Backlog,
+    let selection = select_events(args.selection)?;
+    let from = tokio::select! {
+        () = interrupt.wait() => return Ok(ExitCode::SUCCESS),
+        from = find_start(&client, &selection, args.from) => from?,
     };
-    let topics = [args.topics, args.more_topics].concat();
-    let awaited = match topics.join(" or ") {
+    let awaited = match selection.topics.join(" or ") {
         topics if topics.is_empty() => "events".to_owned(),
         topics => format!("events of {}", printable(&topics)),
     };
     let request = StreamRequest {
-        topics,
+        topics: selection.topics.clone(),
         namespace: None,
         from,
-        filter: args.filter,
+        filter: selection.filter_with_search(),
         timeline: None,
         strict: args.strict,
     };
-    let mut stream = client.stream(match &args.search {
-        Some(search) => request.search(search),
-        None => request,
-    });
+    let stream = client.stream(request).at_least(selection.severity);
+    let mut stream = match args.output {
+        Format::Text => stream.with_summaries(),
+        Format::Json => stream,
+    };
     let mut output = FrameOutput::new(args.output);
     let mut notices = ConnectionNotices::default();
     let mut left = args.count;
@@ -111,16 +106,34 @@ pub async fn run(args: StreamArgs, client: Client) -> anyhow::Result<ExitCode> {
     }
     let quiet_end = Instant::now() + QUIET_TIME;
     let mut is_quiet = true;
-    loop {
+    let mut notice = pin!(filter_check::wait_for_notice(&client, &selection));
+    let mut awaits_notice = true;
+    let mut end = pin!(range::last_index(&client, &selection));
+    let mut last_index = None;
+    // The stream's cursor can be ahead of this while it reports a reconnect or a gap.
+    let mut handled = match from {
+        From::Index(first) => Some(first.previous()),
+        _ => None,
+    };
+    while last_index.is_none() || handled < last_index {
         let event = tokio::select! {
             biased;
             () = interrupt.wait() => break,
+            index = &mut end, if last_index.is_none() => {
+                last_index = Some(index?);
+                continue;
+            }
             event = stream.next() => event,
             () = tokio::time::sleep_until(quiet_end), if is_quiet => {
                 is_quiet = false;
                 if notices.last_notice.is_none() {
                     eprintln!("note: connected to {}; waiting for {awaited}", client.address());
                 }
+                continue;
+            }
+            notice = &mut notice, if awaits_notice => {
+                awaits_notice = false;
+                eprintln!("warning: {}", printable(&notice));
                 continue;
             }
             // No event is available now, so print the buffered ones.
@@ -130,10 +143,16 @@ pub async fn run(args: StreamArgs, client: Client) -> anyhow::Result<ExitCode> {
             }
         };
         let Some(event) = event else { break };
-        match event.context("cannot follow the timeline")? {
+        let event = event.context("cannot follow the timeline")?;
+        if !matches!(event, StreamEvent::Connected | StreamEvent::Gap { .. }) {
+            handled = stream.cursor();
+        }
+        match event {
             StreamEvent::Frame(frame) => {
-                is_quiet = false;
-                output.push(&frame)?;
+                if !output.push(&frame, &selection)? {
+                    continue;
+                }
+                (is_quiet, awaits_notice) = (false, false);
                 left = left.map(|left| left - 1);
                 if left == Some(0) {
                     break;
@@ -158,6 +177,9 @@ pub async fn run(args: StreamArgs, client: Client) -> anyhow::Result<ExitCode> {
             }
             StreamEvent::Reset { previous, timeline } => {
                 output.flush()?;
+                // The last index belongs to the previous timeline.
+                end.set(range::last_index(&client, &selection));
+                last_index = None;
                 eprintln!(
                     "warning: the timeline was reset: the agent now has {} instead of {}; discard the events so far, the new timeline follows from its beginning",
                     printable(&timeline),
@@ -177,6 +199,40 @@ pub async fn run(args: StreamArgs, client: Client) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// A stream can end in the future, so `--until 18:00` is today's, unless `--since` names another day.
+fn select_events(mut args: SelectionArgs) -> Result<Selection, UsageError> {
+    let since = args.since.map(|since| since.typed);
+    if let Some(until) = &mut args.until
+        && let (None | Some(TypedTime::Ago(_)), TypedTime::TimeOfDay(time)) = (since, until.typed)
+    {
+        until.typed = TypedTime::NearbyDay(0, time);
+    }
+    args.into_selection()
+}
+
+async fn find_start(
+    client: &Client,
+    selection: &Selection,
+    from: Option<Start>,
+) -> anyhow::Result<From> {
+    let supported = filter_check::check_support(client, selection).await;
+    supported.context("cannot follow the timeline")?;
+    let now = Timestamp::from(SystemTime::now());
+    let has_ended = selection.until.is_some_and(|until| until <= now);
+    match from {
+        Some(Start::At(From::Snapshot)) if has_ended => Err(UsageError::new(
+            "--from snapshot is the current state, but --until has passed: use `tidings state list TOPIC --at TIME` for an earlier state",
+        )
+        .into()),
+        Some(start) => start.resolve(client).await,
+        // The backlog may have no events from before `--until`.
+        None if selection.since.is_some() || has_ended => {
+            Ok(From::Index(range::first_index(client, selection).await?))
+        }
+        None => Ok(From::Backlog),
+    }
+}
+
 /// Writes frames to standard output, in the selected format.
 struct FrameOutput {
     format: Format,
@@ -193,37 +249,47 @@ impl FrameOutput {
         Self {
             format,
             is_terminal: io::stdout().is_terminal(),
-            text: EventFormatter::new(TerminalStyle::for_stdout()),
+            text: EventFormatter::new(
+                Layout::Stream,
+                TerminalStyle::for_stdout(),
+                local_time::zone(),
+            ),
             out: BufWriter::with_capacity(OUTPUT_BYTES, io::stdout()),
             buffer: String::new(),
             is_buffered: false,
         }
     }
 
-    fn push(&mut self, frame: &FrameLine) -> anyhow::Result<()> {
-        self.is_buffered = true;
-        match self.format {
+    /// Writes the frame's events that are in the selected range of time. Returns whether there were any.
+    fn push(&mut self, frame: &FrameLine, selection: &Selection) -> anyhow::Result<bool> {
+        let undecodable = || format!("cannot decode frame {}", frame.index());
+        let written = match self.format {
             Format::Json => {
+                let line = range::select(selection, frame.line()).with_context(undecodable)?;
+                let Some(line) = line else { return Ok(false) };
                 let written = match self.is_terminal {
                     true => {
-                        let line = String::from_utf8_lossy(frame.line());
+                        let line = String::from_utf8_lossy(&line);
                         self.out.write_all(printable_output(&line).as_bytes())
                     }
-                    false => self.out.write_all(frame.line()),
+                    false => self.out.write_all(&line),
                 };
                 written.and_then(|()| self.out.write_all(b"\n"))
             }
             Format::Text => {
-                let index = frame.index();
-                let frame = frame
-                    .decode()
-                    .with_context(|| format!("cannot decode frame {index}"))?;
+                let mut events = frame.decode_described().with_context(undecodable)?;
+                events.retain(|found| range::contains(selection, found.event.time));
+                if events.is_empty() {
+                    return Ok(false);
+                }
                 self.buffer.clear();
-                self.text.push(&frame, &mut self.buffer);
+                self.text.push(&events, &mut self.buffer);
                 self.out.write_all(self.buffer.as_bytes())
             }
-        }
-        .context("cannot write to standard output")
+        };
+        self.is_buffered = true;
+        written.context("cannot write to standard output")?;
+        Ok(true)
     }
 
     fn flush(&mut self) -> anyhow::Result<()> {

@@ -1,0 +1,20 @@
+//! Shows times in the zone in which the user types them.
+
+use jiff::Zoned;
+use jiff::tz::TimeZone;
+use tidings_event::Timestamp;
+
+/// The zone in `TZ`, or that of the system; UTC if there is none.
+pub fn zone() -> TimeZone {
+    TimeZone::try_system().unwrap_or(TimeZone::UTC)
+}
+
+pub fn in_zone(time: Timestamp, zone: &TimeZone) -> Zoned {
+    let time = jiff::Timestamp::from_microsecond(time.as_unix_micros());
+    time.unwrap_or(jiff::Timestamp::MAX).to_zoned(zone.clone())
+}
+
+/// `2026-12-25 14:30:00 CET`, for messages.
+pub fn describe(time: Timestamp) -> String {
+    in_zone(time, &zone()).strftime("%F %T %Z").to_string()
+}

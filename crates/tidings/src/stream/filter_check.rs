@@ -1,0 +1,48 @@
+//! Finds the reasons why a stream would be silent or wrong. A stream cannot report them, but the history can.
+
+use std::time::Duration;
+
+use tidings_client::{Client, ClientError, EventsRequest, HistoryPlace, Selection};
+
+/// Time before the first check, so that a stream with events needs none; and between further checks.
+const FIRST_CHECK_DELAY: Duration = Duration::from_millis(500);
+const CHECK_INTERVAL: Duration = Duration::from_secs(3);
+/// Time limit of one check, so that a stream does not cause a search of a long history.
+const CHECK_TIME_MAX: Duration = Duration::from_secs(3);
+
+/// Fails if the agent is too old for `--until`, or for the terms of `--search`. The stream itself reports other errors.
+pub async fn check_support(client: &Client, selection: &Selection) -> Result<(), ClientError> {
+    if selection.until.is_none() && selection.search.is_none() {
+        return Ok(());
+    }
+    let mut selection = selection.clone();
+    // `--since` also works with an older agent.
+    selection.since = None;
+    match client.event_page(&selection, HistoryPlace::Newest, 1).await {
+        Err(error @ ClientError::Unsupported { .. }) => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// Waits until the agent reports that it cannot evaluate the filter, for past events or for new ones. Returns its
+/// explanation.
+pub async fn wait_for_notice(client: &Client, selection: &Selection) -> String {
+    if selection.filter.is_none() {
+        return std::future::pending().await;
+    }
+    let mut request = EventsRequest::new(selection.clone());
+    (request.newest_first, request.limit) = (true, Some(1));
+    tokio::time::sleep(FIRST_CHECK_DELAY).await;
+    loop {
+        let mut pages = client.events(request.clone());
+        // A failed check has no notice, and the stream reports a lost connection.
+        let _ = tokio::time::timeout(CHECK_TIME_MAX, pages.collect()).await;
+        if let Some(notice) = pages.notice() {
+            return notice.to_owned();
+        }
+        if let Some(newest) = pages.newest() {
+            (request.newest_first, request.after) = (false, Some(newest));
+        }
+        tokio::time::sleep(CHECK_INTERVAL).await;
+    }
+}
