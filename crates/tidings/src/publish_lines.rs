@@ -30,6 +30,8 @@ const LINES_READ_AHEAD: usize = 256;
 const SUBMITTED_WAITING: usize = 1024;
 /// How long to wait for acknowledgements after Ctrl-C.
 const INTERRUPTED_WAIT: Duration = Duration::from_secs(5);
+/// How often to check whether the publisher is retrying, and to report a new reason.
+const RETRY_NOTICE_INTERVAL: Duration = Duration::from_secs(2);
 /// Rejected lines that are reported one by one; further ones are only counted.
 const REJECTIONS_PRINTED_MAX: u64 = 100;
 
@@ -67,6 +69,8 @@ pub async fn run(
     let mut failure = None;
     let mut interrupted: Option<tokio::time::Instant> = None;
     let mut all_submitted = false;
+    let mut retry_checks = tokio::time::interval(RETRY_NOTICE_INTERVAL);
+    let mut reported_reason = None;
     loop {
         let deadline = interrupted.map(|at| at + INTERRUPTED_WAIT);
         tokio::select! {
@@ -99,6 +103,14 @@ pub async fn run(
                 None => break,
             },
             () = sleep_until(deadline), if deadline.is_some() => break,
+            _ = retry_checks.tick() => {
+                let reason = acknowledgements.retry_reason();
+                if let Some(new) = reason.as_ref().filter(|_| reason != reported_reason) {
+                    let seconds = retry_time.as_secs();
+                    report.bar.suspend(|| eprintln!("note: {}; retrying for up to {seconds} s", printable(new)));
+                }
+                reported_reason = reason;
+            }
         }
     }
     while let Some(line) = submissions.recv().await {

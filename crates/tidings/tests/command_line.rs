@@ -161,3 +161,26 @@ fn quiet_check_of_a_configuration_prints_only_problems() {
     assert_eq!(output.status.code(), Some(1));
     assert!(stderr(&output).contains("names"), "{}", stderr(&output));
 }
+
+#[test]
+fn publisher_of_lines_says_why_it_retries() {
+    let folder = tempfile::tempdir().unwrap();
+    let (events, notes) = (folder.path().join("events"), folder.path().join("notes"));
+    std::fs::write(&events, real_agent::event_lines(0..1)).unwrap();
+    // It accepts connections, and closes them without a response.
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    std::thread::spawn(move || listener.incoming().for_each(drop));
+    let mut command = real_agent::tidings();
+    command
+        .args(["--addr", &address, "publish", "--ndjson"])
+        .arg(events);
+    let file = std::fs::File::create(&notes).unwrap();
+    let mut child = command.stderr(file).spawn().unwrap();
+    real_agent::eventually("the note", || {
+        let notes = std::fs::read_to_string(&notes).unwrap();
+        (notes.contains("broke before") && notes.contains("retrying for up to 60 s")).then_some(())
+    });
+    child.kill().unwrap();
+    child.wait().unwrap();
+}

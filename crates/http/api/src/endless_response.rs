@@ -42,6 +42,7 @@ pub(crate) struct Endless;
 #[derive(Debug, Default)]
 pub(crate) struct Handover {
     has_request: AtomicBool,
+    has_body: AtomicBool,
     response: Mutex<Option<Response>>,
 }
 
@@ -49,10 +50,17 @@ impl Handover {
     /// Call this once for each request. Returns whether its response may be handed over.
     pub(crate) fn accepts(&self, request: &Request<Incoming>) -> bool {
         let is_first = !self.has_request.swap(true, Ordering::Relaxed);
+        let has_body = !request.body().is_end_stream();
+        self.has_body.store(has_body, Ordering::Relaxed);
         is_first
             && request.version() == Version::HTTP_11
             && request.method() == Method::GET
-            && request.body().is_end_stream()
+            && !has_body
+    }
+
+    /// Whether the connection's latest request has a body, of which a part may be unread.
+    pub(crate) fn last_request_has_body(&self) -> bool {
+        self.has_body.load(Ordering::Relaxed)
     }
 
     pub(crate) fn put(&self, response: Response) {

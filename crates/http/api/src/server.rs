@@ -43,6 +43,11 @@ const REJECTIONS_MAX: usize = 64;
 /// How long such a client has to send its request and read the response.
 const REJECTION_TIME_MAX: Duration = Duration::from_millis(500);
 
+/// How long the server discards the rest of a request that it has answered early, for example with 403.
+const LINGER_TIME_MAX: Duration = Duration::from_secs(2);
+/// Size of the buffer for that.
+const DISCARD_BYTES: usize = 16 << 10;
+
 /// Pause after a failed accept. It doubles up to the maximum.
 const ACCEPT_PAUSE_MIN: Duration = Duration::from_millis(10);
 const ACCEPT_PAUSE_MAX: Duration = Duration::from_secs(1);
@@ -278,7 +283,7 @@ async fn respond_once(
 /// would lose the response. The caller has to limit the time.
 pub(crate) async fn close(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<()> {
     stream.shutdown().await?;
-    let mut sink = [0; 1024];
+    let mut sink = vec![0; DISCARD_BYTES];
     while stream.read(&mut sink).await? > 0 {}
     Ok(())
 }
@@ -449,11 +454,27 @@ async fn serve(
             });
             return;
         }
+        let may_be_sending = connection.handover.last_request_has_body()
+            || ended.as_ref().is_err_and(hyper::Error::is_parse);
+        if may_be_sending && let Some(parts) = connection.http1.into_parts() {
+            // A new task, so that open connections need no memory for it.
+            tokio::spawn(linger(parts.io.into_inner(), Arc::clone(&app)));
+        }
         ended.map(|_| ())
     };
     if let Err(error) = ended {
         // Logged at debug level, because clients may disconnect at any time.
         debug!(%peer, error = &error as &dyn std::error::Error, "connection ended");
+    }
+}
+
+/// Closes a connection whose client may still be sending. After a reset, its next write would fail, and most clients
+/// would report that instead of reading the response.
+async fn linger(connection: Connection, app: Arc<App>) {
+    tokio::select! {
+        // The connection is closed in any case.
+        _ = tokio::time::timeout(LINGER_TIME_MAX, close(connection)) => {}
+        () = app.shutdown.begun() => {}
     }
 }
 

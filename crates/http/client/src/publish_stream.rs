@@ -24,7 +24,7 @@ use reqwest::header::CONTENT_TYPE;
 use reqwest::{Body, Method, Response};
 use serde::Deserialize;
 use thiserror::Error;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
@@ -41,6 +41,11 @@ const CHUNK_BYTES: usize = 64 * 1024;
 
 /// Limit of chunks that wait for the connection.
 const CHUNKS_MAX: usize = 4;
+
+/// After a connection broke without an answer, the next one sends a single transaction and waits this long for the
+/// response's head. A proxy or an older agent that rejects a request resets the connection while data is unread, and
+/// the rejection is lost.
+const HEAD_WAIT: Duration = Duration::from_millis(250);
 
 /// Longest response line, which has an index or an error message.
 const ANSWER_LINE_BYTES_MAX: usize = 64 * 1024;
@@ -124,6 +129,7 @@ pub struct TransactionSender {
 #[derive(Debug)]
 pub struct Acknowledgements {
     answers: mpsc::Receiver<Result<Acknowledgement, ClientError>>,
+    failure: watch::Receiver<Option<String>>,
     task: JoinHandle<()>,
 }
 
@@ -148,12 +154,14 @@ impl Client {
         // These channels are never full, because each item in them has a permit.
         let (queue, taken) = mpsc::channel(slots_max);
         let (answer, answers) = mpsc::channel(slots_max + 1);
+        let (report_failure, failure) = watch::channel(None);
         let pipeline = Pipeline {
             client: self.clone(),
             retry_time: config.retry_time,
             sender: config.sender,
             queue: taken,
             answers: answer,
+            failure: report_failure,
             unacknowledged: VecDeque::new(),
             sequence: 0,
             is_complete: false,
@@ -166,7 +174,14 @@ impl Client {
             namespace: self.config().namespace.clone(),
         };
         let task = tokio::spawn(pipeline.run());
-        (sender, Acknowledgements { answers, task })
+        (
+            sender,
+            Acknowledgements {
+                answers,
+                failure,
+                task,
+            },
+        )
     }
 }
 
@@ -207,6 +222,11 @@ impl Acknowledgements {
     pub async fn next(&mut self) -> Option<Result<Acknowledgement, ClientError>> {
         self.answers.recv().await
     }
+
+    /// Why the publisher is retrying, if an attempt has failed since the last acknowledgement.
+    pub fn retry_reason(&self) -> Option<String> {
+        self.failure.borrow().clone()
+    }
 }
 
 impl Drop for Acknowledgements {
@@ -221,6 +241,8 @@ struct Pipeline {
     sender: Option<SenderNumbers>,
     queue: mpsc::Receiver<InFlight>,
     answers: mpsc::Sender<Result<Acknowledgement, ClientError>>,
+    /// The failures since the last acknowledgement.
+    failure: watch::Sender<Option<String>>,
     /// In order. Includes transactions that have not been sent.
     unacknowledged: VecDeque<InFlight>,
     /// Number of the oldest unacknowledged transaction.
@@ -249,6 +271,7 @@ impl Pipeline {
         let mut last_progress = Instant::now();
         let new_attempt_time = || AttemptTime::new(retry_time, config.request_timeout);
         let mut attempt_time = new_attempt_time();
+        let mut waits_for_head = false;
         loop {
             if self.unacknowledged.is_empty() {
                 match self.queue.recv().await {
@@ -261,7 +284,8 @@ impl Pipeline {
             let server = self.client.current_server();
             // The servers do not share the time: a new connection repeats all transactions in flight, which is costly.
             let patience = attempt_time.limit(last_progress.elapsed(), 1);
-            let Err(error) = self.connection(&server, patience).await else {
+            let is_careful = std::mem::take(&mut waits_for_head);
+            let Err(error) = self.connection(&server, patience, is_careful).await else {
                 // The connection ended without an error. Continue with the next one.
                 continue;
             };
@@ -279,8 +303,11 @@ impl Pipeline {
             if matches!(error, ClientError::TimedOut { .. }) {
                 attempt_time.record_timeout();
             }
+            waits_for_head =
+                self.sequence == acknowledged && matches!(error, ClientError::Broken { .. });
             tries += 1;
             tried.record(server.address(), &error);
+            self.failure.send_replace(Some(tried.to_string()));
             let delay = if server.mark_failed(&error) {
                 backoff::random_up_to(config.retry_delay)
             } else {
@@ -307,11 +334,12 @@ impl Pipeline {
     }
 
     /// Sends unacknowledged and new transactions on one connection until it ends, or an answer takes longer than
-    /// `patience`.
+    /// `patience`. For `waits_for_head`, see [`HEAD_WAIT`].
     async fn connection(
         &mut self,
         server: &ServerClient,
         patience: Duration,
+        waits_for_head: bool,
     ) -> Result<(), ClientError> {
         let (chunks, body) = mpsc::channel::<Bytes>(CHUNKS_MAX);
         let body = futures_util::stream::unfold(body, |mut body| async move {
@@ -336,13 +364,18 @@ impl Pipeline {
         let mut written = 0;
         let mut answers: Option<Answers> = None;
         let mut answer_due = Instant::now() + patience;
+        let (mut is_waiting, head_due) = (waits_for_head, Instant::now() + HEAD_WAIT);
         loop {
-            while outgoing.len() < CHUNK_BYTES && written < self.unacknowledged.len() {
+            let sendable = match is_waiting {
+                true => self.unacknowledged.len().min(1),
+                false => self.unacknowledged.len(),
+            };
+            while outgoing.len() < CHUNK_BYTES && written < sendable {
                 outgoing.extend_from_slice(&self.unacknowledged[written].line);
                 outgoing.extend_from_slice(b"\n");
                 written += 1;
             }
-            if self.is_complete && outgoing.is_empty() {
+            if self.is_complete && outgoing.is_empty() && sendable == self.unacknowledged.len() {
                 // Ends the body, so that the agent ends the response.
                 chunks = None;
                 if self.unacknowledged.is_empty() {
@@ -353,7 +386,9 @@ impl Pipeline {
                 biased;
                 opened = &mut opening, if answers.is_none() => {
                     answers = Some(Answers::new(opened?));
+                    is_waiting = false;
                 }
+                () = async { tokio::time::sleep_until(head_due).await }, if is_waiting => is_waiting = false,
                 line = next_answer(&mut answers, server), if answers.is_some() => {
                     match line? {
                         Some(line) => {
@@ -416,6 +451,8 @@ impl Pipeline {
         if self.unacknowledged.pop_front().is_some() {
             let sequence = self.sequence;
             self.sequence += 1;
+            self.failure
+                .send_if_modified(|failure| failure.take().is_some());
             let answer = Acknowledgement { sequence, outcome };
             let _ = self.answers.send(Ok(answer)).await;
         }

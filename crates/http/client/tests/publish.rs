@@ -314,3 +314,30 @@ async fn rejected_pipeline_returns_reason_and_closes() {
     assert!(in_time(acknowledgements.next()).await.is_none());
     assert!(sender.send(transaction("b")).await.is_err());
 }
+
+#[tokio::test]
+async fn pipeline_receives_a_rejection_that_is_followed_by_a_reset() {
+    // Closing a socket with unread data resets the connection, so the next write of the client fails.
+    let rejection = r#"{"Error":{"Code":"permission_denied","Message":"Permission denied"}}"#;
+    let agent = ScriptedAgent::start(vec![
+        scene(|exchange: Exchange| async move { drop(exchange) }),
+        scene(move |mut exchange: Exchange| async move {
+            exchange.body_line().await.unwrap();
+            let more = tokio::time::timeout(Duration::from_millis(20), exchange.body_line());
+            if more.await.is_err() {
+                exchange
+                    .write(json("403 Forbidden", "", rejection).as_bytes())
+                    .await;
+            }
+        }),
+    ])
+    .await;
+    let (sender, mut acknowledgements) =
+        agent.client.publish_stream(PublishStreamConfig::default());
+    for key in ["a", "b", "c"] {
+        sender.send(transaction(key)).await.unwrap();
+    }
+    drop(sender);
+    let error = in_time(acknowledgements.next()).await.unwrap().unwrap_err();
+    assert_eq!(error.code(), Some("permission_denied"));
+}
