@@ -217,6 +217,14 @@ fn relay_shows_its_role_and_rejects_server_data() {
     );
     let text = agent.ok(&["publish", "T", "t"]);
     assert_eq!(text, "published at index 1\n");
+    assert_eq!(agent.ok(&["count", "--since", "1h"]), "1\n");
+    for verb in ["history", "stream"] {
+        assert!(agent.ok(&[verb, "--until", "now"]).contains(" T t"));
+        assert_eq!(
+            agent.ok(&[verb, "--until", "now", "--severity", "error"]),
+            ""
+        );
+    }
     let status = agent.ok(&["status"]);
     assert!(
         status.contains("spool") && status.contains("relay"),

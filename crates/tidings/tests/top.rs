@@ -1,11 +1,11 @@
-//! `tidings top` in a pseudo-terminal, with a real agent.
+//! `tidings top`, `history` and `count` in a pseudo-terminal, with a real agent.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod real_agent;
 mod terminal;
 
-use real_agent::{Agent, describe, output, tidings};
+use real_agent::{Agent, describe, event_lines, output, tidings};
 use rustix::process::Signal;
 use terminal::Terminal;
 
@@ -128,4 +128,27 @@ fn top_without_terminal_or_agent_fails_with_hint() {
     assert_eq!(top.wait().code(), Some(1));
     top.wait_for("is an agent running");
     top.assert_restored();
+}
+
+#[test]
+fn terminal_views_find_and_mark_an_old_failure() {
+    let folder = tempfile::tempdir().unwrap();
+    let agent = Agent::start(folder.path());
+    let failure = r#"{"Topic":"Allocation","Type":"AllocationUpdated","Key":"a1","Payload":{"Allocation":{"Name":"web.app[0]","NodeName":"worker-17","ClientStatus":"failed"}}}"#;
+    let lines = format!("{failure}\n{}", event_lines(0..1500));
+    let published = agent.run_with_input(&["publish", "--ndjson", "-"], &lines);
+    assert!(published.status.success(), "{}", describe(&published));
+    for args in [
+        &["top", "--severity", "error"][..],
+        &["top", "--search", "worker-17"],
+        &["history", "--severity", "error"],
+        &["stream", "--from", "beginning", "--severity", "warning"],
+    ] {
+        let terminal = Terminal::start(&agent.client(args), 20, 160);
+        terminal.wait_for("✗ Allocation web.app[0]: failed");
+        assert!(!terminal.text().contains("Counted"), "{}", terminal.text());
+    }
+    let count = Terminal::start(&agent.client(&["count", "--by", "topic"]), 20, 80);
+    count.wait_for("Count       1,500  █████");
+    count.wait_for("Allocation      1  ▏");
 }

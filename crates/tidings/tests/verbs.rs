@@ -2,10 +2,13 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+#[path = "verbs/history.rs"]
+mod history;
 mod real_agent;
 
 use std::fs::Permissions;
-use std::io::Write;
+use std::io::{Read as _, Write};
+use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::{Command, Stdio};
 
@@ -376,6 +379,48 @@ fn readiness_needs_no_token() {
         output.status.success().then_some(())
     });
     assert!(!ready.run(&["status"]).status.success());
+}
+
+#[test]
+fn rejection_reaches_a_client_that_is_still_sending() {
+    let data = tempfile::tempdir().unwrap();
+    let path = |name: &str| data.path().join(name).display().to_string();
+    std::fs::write(path("token"), "a-secret-of-more-than-sixteen-characters").unwrap();
+    std::fs::set_permissions(path("token"), Permissions::from_mode(0o600)).unwrap();
+    let token = path("token");
+    let flags = ["--dev", "--http", "127.0.0.1:0"];
+    let variables = [("TIDINGS_HTTP_TOKEN_FILE", token.as_str())];
+    let agent = Agent::spawn_with_variables(&data.path().join("data"), &flags, &variables).unwrap();
+    eventually("the agent to be ready", || {
+        agent
+            .run(&["status", "--ready"])
+            .status
+            .success()
+            .then_some(())
+    });
+    // More than the buffers of both sockets hold.
+    let lines = event_lines(0..50_000).repeat(4);
+
+    // Like most HTTP libraries, this client reads only after it has sent everything.
+    let mut socket = TcpStream::connect(&agent.address).unwrap();
+    let head = format!(
+        "POST /v1/events HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/x-ndjson\r\nContent-Length: {}\r\n\r\n",
+        lines.len()
+    );
+    socket.write_all((head + &lines).as_bytes()).unwrap();
+    let mut response = String::new();
+    socket.read_to_string(&mut response).unwrap();
+    assert!(response.starts_with("HTTP/1.1 403"), "{response}");
+
+    std::fs::write(path("events"), lines).unwrap();
+    for _ in 0..4 {
+        let output = agent.run(&["publish", "--ndjson", &path("events"), "--retry", "0"]);
+        assert!(
+            describe(&output).contains("HTTP 403"),
+            "{}",
+            describe(&output)
+        );
+    }
 }
 
 #[test]
