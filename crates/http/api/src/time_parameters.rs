@@ -22,14 +22,15 @@ pub(crate) fn parse_time(
     let Some(typed) = parse_typed(query, name)? else {
         return Ok(None);
     };
-    let zone = parse_zone(query)?;
+    let zone = parse_zone(query, &[Some(typed)])?;
     Ok(Some(typed.resolve(parse_now(query)?, &zone)))
 }
 
 /// The range from `since` to `until`. Without one of them, it is open at that end.
 pub(crate) fn parse_time_range(query: &QueryParameters<'_>) -> Result<Range<Timestamp>, ApiError> {
     let (since, until) = (parse_typed(query, "since")?, parse_typed(query, "until")?);
-    let (since, until) = resolve_range(since, until, parse_now(query)?, &parse_zone(query)?)
+    let zone = parse_zone(query, &[since, until])?;
+    let (since, until) = resolve_range(since, until, parse_now(query)?, &zone)
         .map_err(|error| ApiError::bad_request("range_invalid", error.to_string()))?;
     Ok(since.unwrap_or(Timestamp::MIN)..until.unwrap_or(Timestamp::MAX))
 }
@@ -53,8 +54,13 @@ fn parse_now(query: &QueryParameters<'_>) -> Result<Timestamp, ApiError> {
     }
 }
 
-fn parse_zone(query: &QueryParameters<'_>) -> Result<TimeZone, ApiError> {
-    let Some(text) = query.get("tz") else {
+/// The zone of these times. If none is local, a server without a database of time zones can read them too.
+fn parse_zone(
+    query: &QueryParameters<'_>,
+    times: &[Option<TypedTime>],
+) -> Result<TimeZone, ApiError> {
+    let is_needed = times.iter().flatten().any(|time| time.is_local());
+    let Some(text) = query.get("tz").filter(|_| is_needed) else {
         return Ok(TimeZone::UTC);
     };
     // Reads names and offsets, but also rules in the format of POSIX.
@@ -62,7 +68,7 @@ fn parse_zone(query: &QueryParameters<'_>) -> Result<TimeZone, ApiError> {
         ApiError::bad_request(
             "time_invalid",
             format!(
-                "tz={} is not in the server's database of time zones: use a name such as Europe/Berlin, or an offset such as -05:00 or %2B05:30",
+                "tz={} is not in the server's database of time zones: use a name such as Europe/Berlin, or an offset such as -05:00 or %2B05:30, or install tzdata on the server",
                 excerpt(text)
             ),
         )
@@ -93,6 +99,7 @@ mod tests {
             "2026-12-25T18:30:00.000000Z"
         );
         assert_eq!(time_of("at=today&tz=Europe/Atlantis"), None);
+        assert!(time_of("at=2h&tz=Europe/Atlantis").is_some());
         assert_eq!(time_of("at=soon"), None);
     }
 
