@@ -6,6 +6,7 @@
 //! <data>/history/{first:020}.ndjson        frames, exactly as subscribers receive them
 //! <data>/history/{first:020}.idx           offset, checksum and digest of each frame
 //! <data>/history/oldest                    the first frame of the oldest segment
+//! <data>/index/{first:020}.index           derived from a segment, for questions; belongs to `tidings-history`
 //! <data>/raft/{first:020}.log              records of the Raft log
 //! <data>/raft/spare.{place}.log            spare segments, renamed when needed; places 0 to 3
 //! <data>/raft/vote                         the vote (replaced atomically)

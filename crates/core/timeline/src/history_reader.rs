@@ -2,6 +2,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tidings_event::{DigestFilter, Index, Timestamp};
 
@@ -71,6 +72,31 @@ pub trait HistoryReader: Send + Sync + 'static {
         })
     }
 
+    /// Reads the first of `frames`, which ascend or descend: not much more than `bytes_max`, but at least one if it
+    /// exists. Returns their lines exactly as they are stored, oldest first, and how many they are. Blocks.
+    ///
+    /// # Errors
+    /// As [`read`](HistoryReader::read).
+    fn read_stored(
+        &self,
+        frames: &[Index],
+        _bytes_max: usize,
+    ) -> Result<(Bytes, usize), HistoryError> {
+        let Some(frame) = frames.first() else {
+            return Ok((Bytes::new(), 0));
+        };
+        let lines = self.read(*frame, 1, &DigestFilter::All)?.bytes;
+        Ok(match memchr::memchr(b'\n', &lines) {
+            Some(newline) => (lines.slice(..=newline), 1),
+            None => (Bytes::new(), 0),
+        })
+    }
+
+    /// The segments that have frames, oldest first. Empty if the history is not kept in files.
+    fn segments(&self) -> Vec<Segment> {
+        Vec::new()
+    }
+
     /// The CRC-32 of each line from `from` on, including the newline: at most `count_max`, and at least one
     /// if the frame exists. Blocks.
     ///
@@ -97,6 +123,23 @@ pub trait HistoryReader: Send + Sync + 'static {
 
 /// Number of bytes read at once to compute checksums.
 const CHECKSUM_READ_BYTES: usize = 256 << 10;
+
+/// One file of the history. Two sealed segments with equal fields have the same lines.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Segment {
+    /// Its first frame.
+    pub first: Index,
+    /// The frame after its last.
+    pub end: Index,
+    /// Size of its lines.
+    pub bytes: u64,
+    /// When its first frame was recorded.
+    pub first_time: Timestamp,
+    /// When its last frame was recorded.
+    pub last_time: Timestamp,
+    /// Whether it never changes again.
+    pub is_sealed: bool,
+}
 
 /// Result of [`HistoryReader::read`].
 #[derive(Clone, Debug)]

@@ -42,7 +42,7 @@ pub use broker::{
 pub use command::{CommandGroup, EncodedCommands, EntryChange};
 pub use command_check::{CommandsError, check_commands};
 pub use frame_batch::{FrameBatch, Routes};
-pub use history_reader::{HistoryError, HistoryRead, HistoryReadBackwards, HistoryReader};
+pub use history_reader::{HistoryError, HistoryRead, HistoryReadBackwards, HistoryReader, Segment};
 pub use outcome::{Outcome, Rejection};
 pub use publisher_sequences::SequenceNumber;
 pub use records::{

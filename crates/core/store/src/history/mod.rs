@@ -18,6 +18,7 @@ pub(crate) mod index_file;
 pub(crate) mod oldest;
 pub(crate) mod pin;
 mod read_back;
+mod read_listed;
 mod reader;
 pub(crate) mod recovery;
 pub(crate) mod segments;

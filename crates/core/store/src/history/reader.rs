@@ -9,7 +9,7 @@ use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 use tidings_event::{DigestFilter, Index, Timestamp};
 use tidings_platform::fs::{File, FileExt as _};
-use tidings_timeline::{HistoryError, HistoryRead, HistoryReadBackwards, HistoryReader};
+use tidings_timeline::{HistoryError, HistoryRead, HistoryReadBackwards, HistoryReader, Segment};
 
 use super::buffers::BufferPool;
 use super::growing::GrowingSegment;
@@ -184,6 +184,43 @@ impl HistoryReader for HistoryFiles {
             })),
             read => read,
         }
+    }
+
+    fn read_stored(
+        &self,
+        frames: &[Index],
+        bytes_max: usize,
+    ) -> Result<(Bytes, usize), HistoryError> {
+        let bytes_max = u32::try_from(bytes_max).unwrap_or(u32::MAX);
+        self.try_read_listed(frames, bytes_max).map_err(|error| {
+            let gap = frames.first().and_then(|first| self.gap(first.get()));
+            gap.unwrap_or_else(|| {
+                self.report_damage(&error);
+                error
+            })
+        })
+    }
+
+    fn segments(&self) -> Vec<Segment> {
+        let table = self.table.read();
+        let sealed = table.sealed.iter().map(|segment| Segment {
+            first: Index(segment.first),
+            end: Index(segment.next()),
+            bytes: segment.bytes,
+            first_time: segment.first_time,
+            last_time: segment.last_time,
+            is_sealed: true,
+        });
+        let active = &table.active;
+        let active = (!active.entries.is_empty()).then(|| Segment {
+            first: Index(active.first),
+            end: Index(active.next()),
+            bytes: active.bytes,
+            first_time: active.first_time,
+            last_time: active.last_time,
+            is_sealed: false,
+        });
+        sealed.chain(active).collect()
     }
 
     fn checksums(&self, from: Index, count_max: usize) -> Result<Vec<u32>, HistoryError> {

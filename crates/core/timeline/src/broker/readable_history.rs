@@ -3,7 +3,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tidings_event::{DigestFilter, Index, make_readable};
 
-use crate::{HistoryError, HistoryRead, HistoryReadBackwards, HistoryReader};
+use crate::{HistoryError, HistoryRead, HistoryReadBackwards, HistoryReader, Segment};
 
 /// The history with payloads that every client can read: see [`make_readable`]. The stored frames, and their
 /// checksums, do not change.
@@ -38,6 +38,18 @@ impl HistoryReader for ReadableHistory {
         let read = self.0.read_backwards(before, bytes_max, want)?;
         let bytes = readable(read.bytes);
         Ok(HistoryReadBackwards { bytes, ..read })
+    }
+
+    fn read_stored(
+        &self,
+        frames: &[Index],
+        bytes_max: usize,
+    ) -> Result<(Bytes, usize), HistoryError> {
+        self.0.read_stored(frames, bytes_max)
+    }
+
+    fn segments(&self) -> Vec<Segment> {
+        self.0.segments()
     }
 
     fn checksums(&self, from: Index, count_max: usize) -> Result<Vec<u32>, HistoryError> {
