@@ -126,6 +126,18 @@ impl Visibility for Grants {
             &event.key(),
         )
     }
+
+    fn shows_topic(&self, namespace: &str, topic: &str) -> Option<bool> {
+        // The result can only change at the prefix of a rule.
+        let permits = |key| self.permits(Permission::Read, namespace, topic, key);
+        let for_other_keys = permits("");
+        let is_uniform = (self.rules.iter())
+            .filter(|rule| {
+                !rule.key_prefix.is_empty() && rule.matches(namespace, topic, &rule.key_prefix)
+            })
+            .all(|rule| permits(&rule.key_prefix) == for_other_keys);
+        is_uniform.then_some(for_other_keys)
+    }
 }
 
 impl Rule {
@@ -166,6 +178,29 @@ mod tests {
         Grants {
             rules: rules.iter().map(rule).collect(),
             ..Grants::default()
+        }
+    }
+
+    #[test]
+    fn topic_is_shown_or_hidden_as_a_whole_unless_a_key_prefix_matters() {
+        let grants = grants(&[
+            ("a", "*", "", Permission::Read),
+            ("a", "Job", "web/", Permission::Read),
+            ("a", "Secret", "db/", Permission::Deny),
+            ("b", "Job", "web/", Permission::Read),
+        ]);
+        for (namespace, topic, expected) in [
+            ("a", "Job", Some(true)),
+            ("a", "Secret", None),
+            ("a", "Audit", Some(false)),
+            ("b", "Job", None),
+            ("b", "Node", Some(false)),
+        ] {
+            assert_eq!(
+                grants.shows_topic(namespace, topic),
+                expected,
+                "{namespace} {topic}"
+            );
         }
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::DEFAULT_NAMESPACE;
+use crate::condition::Condition;
 use crate::digest::{DigestFilter, RouteKey};
 use crate::expression::Expression;
 use crate::frame_view::{EventView, FrameError, FrameWalk};
@@ -17,6 +18,11 @@ use crate::topic_set::TopicSet;
 pub trait Visibility: Debug + Send + Sync {
     /// Whether the subscriber may see the event.
     fn shows(&self, event: &EventView<'_>) -> bool;
+
+    /// Whether the subscriber may see the events of a topic in a namespace. `None` if that depends on the event.
+    fn shows_topic(&self, _namespace: &str, _topic: &str) -> Option<bool> {
+        None
+    }
 }
 
 /// The filter of a subscriber: topics and keys, namespaces, a severity, and an expression. An event must match
@@ -134,6 +140,39 @@ impl Filter {
         self.expression.is_some()
     }
 
+    /// The expression and search, if there is one.
+    pub fn expression(&self) -> Option<&Expression> {
+        self.expression.as_ref()
+    }
+
+    /// The same filter without its expression and search.
+    pub fn without_expression(self) -> Filter {
+        Filter {
+            expression: None,
+            ..self
+        }
+    }
+
+    /// See [`Visibility::shows_topic`].
+    pub fn shows_topic(&self, namespace: &str, topic: &str) -> Option<bool> {
+        let visibility = self.visibility.as_ref();
+        visibility.map_or(Some(true), |it| it.shows_topic(namespace, topic))
+    }
+
+    /// What the filter requires of namespace, topic and keys.
+    pub fn address_condition(&self) -> Condition {
+        Condition::all([self.namespaces.condition(), self.topics.condition()])
+    }
+
+    /// What the severity and the expression require.
+    pub fn content_condition(&self) -> Condition {
+        let severity =
+            (self.severity > Severity::Info).then_some(Condition::AtLeast(self.severity));
+        Condition::all(
+            (severity.into_iter()).chain(self.expression.as_ref().map(Expression::condition)),
+        )
+    }
+
     /// Whether the event matches.
     pub fn matches(&self, event: &EventView<'_>) -> bool {
         self.namespaces
@@ -221,12 +260,25 @@ impl Filter {
         if !self.may_match(line) {
             return Ok(Selected::None);
         }
+        Selected::of(line, |event| self.matches(event))
+    }
+}
+
+impl Selected {
+    /// Selects events of a frame's line.
+    ///
+    /// # Errors
+    /// When the line is not in the canonical form of frames.
+    pub fn of(
+        line: &[u8],
+        is_wanted: impl Fn(&EventView<'_>) -> bool,
+    ) -> Result<Selected, FrameError> {
         let mut walk = FrameWalk::new(line)?;
         let mut total = 0_usize;
         let mut wanted: Vec<EventView<'_>> = Vec::new();
         while let Some(event) = walk.next_event()? {
             total += 1;
-            if self.matches(&event) {
+            if is_wanted(&event) {
                 wanted.push(event);
             }
         }

@@ -94,6 +94,29 @@ impl GroupField {
         };
         push_text(&text, out);
     }
+
+    /// Appends a text as [`push_value`](Self::push_value) does.
+    pub fn push_text(text: &str, out: &mut Vec<u8>) {
+        push_text(text, out);
+    }
+
+    /// Parses fields that are separated by commas. A comma in quotes belongs to a path.
+    ///
+    /// # Errors
+    /// One of them is not a field.
+    pub fn parse_list(list: &str) -> Result<Vec<GroupField>, GroupFieldError> {
+        let (mut is_quoted, mut is_escaped) = (false, false);
+        let is_separator = |char: char| {
+            is_quoted ^= char == '"' && !is_escaped;
+            is_escaped = char == '\\' && !is_escaped;
+            char == ',' && !is_quoted
+        };
+        let names = list.split(is_separator).map(str::trim);
+        names
+            .filter(|name| !name.is_empty())
+            .map(str::parse)
+            .collect()
+    }
 }
 
 fn push_json(json: &str, out: &mut Vec<u8>) {

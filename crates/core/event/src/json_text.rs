@@ -65,6 +65,11 @@ pub(crate) fn escaped(text: &str) -> Vec<u8> {
     out
 }
 
+/// The inverse of [`escaped`].
+pub(crate) fn unescaped(escaped: &[u8]) -> String {
+    serde_json::from_slice(&[b"\"", escaped, b"\""].concat()).unwrap_or_default()
+}
+
 /// Whether valid JSON may have escape sequences that [`push_json_string`] does not write.
 pub(crate) fn may_have_optional_escapes(json: &[u8]) -> bool {
     memchr::memchr_iter(b'\\', json).any(|at| matches!(json.get(at + 1), Some(b'u' | b'/')))

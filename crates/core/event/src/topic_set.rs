@@ -1,8 +1,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::condition::{Attribute, Condition};
 use crate::digest::{Digest, DigestFilter, RouteHash, RouteKey};
 use crate::frame_view::EventView;
-use crate::json_text::escaped;
+use crate::json_text::{escaped, unescaped};
 
 /// The topics and keys that a subscriber wants, by Nomad's rules with two corrections: `*` among
 /// several keys is a wildcard like everywhere else, and an event that matches twice is delivered once.
@@ -31,6 +32,17 @@ impl Keys {
             Keys::Some(keys) => {
                 keys.insert(escaped(key));
             }
+        }
+    }
+
+    fn condition(&self) -> Condition {
+        match self {
+            Keys::All => Condition::All(Vec::new()),
+            Keys::Some(keys) => Condition::Any(
+                keys.iter()
+                    .map(|key| Condition::Key(unescaped(key)))
+                    .collect(),
+            ),
         }
     }
 
@@ -96,6 +108,22 @@ impl TopicSet {
                 .by_topic
                 .get(event.topic_escaped().as_bytes())
                 .is_some_and(|keys| keys.matches(event))
+    }
+
+    pub(crate) fn condition(&self) -> Condition {
+        let of_topic = |(topic, keys): (&Vec<u8>, &Keys)| {
+            Condition::All(vec![
+                keys.condition(),
+                Condition::Is(Attribute::Topic, unescaped(topic)),
+            ])
+        };
+        let any_topic = (self.any_topic != Keys::none()).then(|| self.any_topic.condition());
+        Condition::Any(
+            any_topic
+                .into_iter()
+                .chain(self.by_topic.iter().map(of_topic))
+                .collect(),
+        )
     }
 
     /// Whether every event of this (escaped) topic matches, whatever its key.
