@@ -107,6 +107,8 @@ const REQUESTS: &[(&str, &str, &str, &str)] = &[
     ("GET", "/v1/jobs?filter=x", "", ""),
     ("GET", "/v1/history?limit=3", "", ""),
     ("GET", "/v1/history?limit=0", "", ""),
+    ("GET", "/v1/history/count?by=type&step=1h", "", ""),
+    ("GET", "/v1/history/count?by=colour", "", ""),
     ("GET", "/v1/history/rates", "", ""),
     ("GET", "/v1/history/rates?step=0", "", ""),
     ("GET", "/v1/history/digests", "", ""),

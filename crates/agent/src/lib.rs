@@ -25,6 +25,7 @@ mod events_socket_metrics;
 mod events_sockets;
 mod full_disk;
 mod gluster;
+mod history_indexer;
 mod http_server;
 mod join_report;
 mod known_servers;

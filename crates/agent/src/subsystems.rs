@@ -1,13 +1,14 @@
 //! The subsystems of an agent: how they start, and in which order they stop.
 
 use std::net::{SocketAddr, TcpListener};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use tidings_api::{ApiShared, Backend};
 use tidings_delivery::Delivery;
 use tidings_events_socket::EventSink;
+use tidings_history::Indexer;
 use tidings_nomad_follower::FollowerTask;
 use tidings_tls::ServerTls;
 use tokio_util::task::AbortOnDropHandle;
@@ -18,6 +19,7 @@ use crate::config::Config;
 use crate::error::{RunError, StartError};
 use crate::events_sockets::{EventsSockets, RunningSockets};
 use crate::gluster::{GlusterReceiver, GlusterServerId, RunningReceiver};
+use crate::history_indexer::start_indexer;
 use crate::http_server::HttpServer;
 use crate::join_report::{JoinReport, check_servers};
 use crate::known_servers::{KnownServers, MemberTrust};
@@ -41,6 +43,7 @@ pub(crate) struct BoundSubsystems {
     pub(crate) listening: Listening,
     /// Configured addresses that were in use, and replaced by free ports.
     pub(crate) unavailable: Vec<SocketAddr>,
+    data_dir: PathBuf,
     http_listener: TcpListener,
     http_tls: Option<ServerTls>,
     pool: Option<PoolMember>,
@@ -61,6 +64,7 @@ pub(crate) struct RunningSubsystems {
     pub(crate) http: HttpServer,
     pub(crate) http_listener: TcpListener,
     pub(crate) pool: Option<PoolMember>,
+    indexer: Option<Indexer>,
     delivery: Option<Delivery>,
     nomad: Vec<FollowerTask>,
     task_logs: Option<TaskLogs>,
@@ -156,6 +160,7 @@ impl BoundSubsystems {
                 role,
                 listening,
                 unavailable,
+                data_dir: data_dir.to_owned(),
                 http_listener,
                 http_tls,
                 pool,
@@ -202,6 +207,14 @@ impl BoundSubsystems {
         }
         let expiry_warnings = certificates
             .map(|certificates| AbortOnDropHandle::new(tokio::spawn(certificates.warn_daily())));
+        let mut indexer = None;
+        if let Some(replica) = self.role.replica() {
+            let started = start_indexer(replica, config, &self.data_dir, shared);
+            let started = started.map_err(|error| RunError::Http {
+                reason: format!("cannot start the thread that indexes the history: {error}"),
+            })?;
+            (indexer, shared) = (Some(started.0), started.1);
+        }
         let payload_validators = shared.payload_validators();
         let rules = shared.current_rules(&self.role.backend());
         let validator_updates = match self.role.backend() {
@@ -230,6 +243,7 @@ impl BoundSubsystems {
             http,
             http_listener: self.http_listener,
             pool: self.pool,
+            indexer,
             sockets: self.sockets.serve(&sink),
             gluster: self
                 .gluster
@@ -286,6 +300,8 @@ impl RunningSubsystems {
         if !self.http.stop().await {
             warn!("requests did not end within http.shutdown_grace and were aborted");
         }
+        // Waits for its thread, which writes to the data directory. An error means that the runtime stops.
+        let _ = tokio::task::spawn_blocking(move || drop(self.indexer)).await;
         // The next agent can open the data directory once the role has stopped, and then writes this file.
         drop(self.listening_file);
         stop_timeline(self.role.shutdown()).await;

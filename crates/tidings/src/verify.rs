@@ -60,7 +60,15 @@ pub fn run(args: &VerifyArgs) -> anyhow::Result<ExitCode> {
         bar.set_message(file.to_string_lossy().into_owned());
     });
     bar.finish_and_clear();
-    let report = report.with_context(|| format!("cannot check {}", data_dir.display()))?;
+    let failed = || format!("cannot check {}", data_dir.display());
+    let mut report = report.with_context(failed)?;
+    let index_faults = tidings_history::verify_indexes(data_dir).with_context(failed)?;
+    report.repairable.extend(index_faults.into_iter().map(|fault| Fault {
+        path: fault.path,
+        offset: fault.offset,
+        what: fault.what,
+        help: "no events are lost; the agent builds the index again when it notices, or if you delete the file".to_owned(),
+    }));
     let text = match args.output {
         Format::Text => render(&report),
         Format::Json => format!("{}\n", to_json(&report)),

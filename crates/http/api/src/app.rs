@@ -7,6 +7,7 @@ use axum::extract::FromRequestParts;
 use http::request::Parts;
 use tidings_event::{CurrentRules, Rules, Timestamp};
 use tidings_event_types::{PayloadValidatorCache, PayloadValidators, RuleCache};
+use tidings_history::{EventTimes, Indexes};
 use tidings_timeline::{Stamper, StateView};
 use tokio::time::Instant;
 use ulid::Ulid;
@@ -19,7 +20,7 @@ use crate::callers::Callers;
 use crate::config::ApiConfig;
 use crate::current_rules::current_rules;
 use crate::error::ApiError;
-use crate::history::EventTimes;
+use crate::history::QuestionSlots;
 use crate::jwt_callers::JwtCallers;
 use crate::limits_by_address::LimitsByAddress;
 use crate::metrics::Metrics;
@@ -48,6 +49,8 @@ pub struct ApiShared {
     pub(crate) payload_validators: Arc<PayloadValidatorCache>,
     rule_cache: Arc<RuleCache>,
     relay_catalog: Arc<RelayCatalog>,
+    indexes: Option<Arc<Indexes>>,
+    question_slots: Arc<QuestionSlots>,
     limits_by_address: Arc<LimitsByAddress>,
     wrong_tokens: Arc<WrongTokens>,
 }
@@ -65,6 +68,8 @@ impl ApiShared {
             payload_validators,
             rule_cache,
             relay_catalog: Arc::new(catalog),
+            indexes: None,
+            question_slots: Arc::default(),
             limits_by_address: Arc::default(),
             wrong_tokens: Arc::default(),
         }
@@ -74,6 +79,14 @@ impl ApiShared {
     pub fn with_pool(self, pool: Arc<dyn Pool>) -> ApiShared {
         ApiShared {
             pool: Some(pool),
+            ..self
+        }
+    }
+
+    /// Adds the indexes of the history. Without them, questions read all of it.
+    pub fn with_indexes(self, indexes: Arc<Indexes>) -> ApiShared {
+        ApiShared {
+            indexes: Some(indexes),
             ..self
         }
     }
@@ -137,6 +150,8 @@ pub(crate) struct App {
     pub(crate) pool: Option<Arc<dyn Pool>>,
     pub(crate) status_sources: Vec<Arc<dyn StatusSource>>,
     pub(crate) event_times: Arc<Mutex<EventTimes>>,
+    pub(crate) indexes: Option<Arc<Indexes>>,
+    pub(crate) question_slots: Arc<QuestionSlots>,
     pub(crate) limits_by_address: Arc<LimitsByAddress>,
     pub(crate) wrong_tokens: Arc<WrongTokens>,
     payload_validators: Arc<PayloadValidatorCache>,
@@ -166,6 +181,8 @@ impl App {
             pool: shared.pool.clone(),
             status_sources: shared.status_sources.clone(),
             event_times: Arc::default(),
+            indexes: shared.indexes.clone(),
+            question_slots: Arc::clone(&shared.question_slots),
             limits_by_address: Arc::clone(&shared.limits_by_address),
             wrong_tokens: Arc::clone(&shared.wrong_tokens),
             payload_validators: shared.payload_validators(),

@@ -1,7 +1,5 @@
 //! Frames as they are stored and sent: lines of JSON that begin with the index.
 
-use tidings_event::Index;
-
 /// Splits lines and removes their newlines.
 pub(crate) fn split_lines(lines: &[u8]) -> impl Iterator<Item = &[u8]> {
     let mut rest = lines;
@@ -23,12 +21,6 @@ pub(crate) fn index_digits(line: &[u8]) -> Option<&[u8]> {
     (end > 0).then(|| &rest[..end])
 }
 
-/// The index of a frame; 0 for a line that is not a frame.
-pub(crate) fn index_of(line: &[u8]) -> Index {
-    let digits = index_digits(line).unwrap_or_default().iter();
-    Index(digits.fold(0, |number, digit| number * 10 + u64::from(digit - b'0')))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -39,6 +31,5 @@ mod tests {
         assert_eq!(lines, [&b"{\"Index\":47,\"Events\":[]}"[..], b"{}", b"x"]);
         assert_eq!(index_digits(lines[0]), Some(&b"47"[..]));
         assert_eq!(index_digits(lines[1]), None);
-        assert_eq!([0, 1].map(|at| index_of(lines[at])), [Index(47), Index(0)]);
     }
 }

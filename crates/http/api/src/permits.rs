@@ -7,9 +7,6 @@ use tokio::task::{JoinError, spawn_blocking};
 
 use crate::error::ApiError;
 
-/// Concurrent reads of history pages and rates; further requests wait. Each keeps a core or a disk busy
-/// for some milliseconds, which publishers and subscribers need too.
-const HISTORY_READS_MAX: usize = 2;
 /// Concurrent lists of the state and sorts of it for a stream's snapshot; further ones wait. Most take microseconds, but
 /// each can keep a core busy.
 const STATE_READS_MAX: usize = 4;
@@ -27,7 +24,6 @@ const SHORT_LIST_BYTES_MAX: usize = 256 << 10;
 /// Limits on how many expensive requests run at the same time.
 #[derive(Debug)]
 pub(crate) struct Permits {
-    pub(crate) history_reads: BlockingWork,
     pub(crate) state_reads: BlockingWork,
     /// Streams that filter snapshots or send old frames.
     pub(crate) stream_turns: Turns,
@@ -79,7 +75,6 @@ impl BlockingWork {
 impl Permits {
     pub(crate) fn new() -> Permits {
         Permits {
-            history_reads: BlockingWork::new(HISTORY_READS_MAX),
             state_reads: BlockingWork::new(STATE_READS_MAX),
             stream_turns: Turns::default(),
             digests: Arc::new(Semaphore::new(DIGESTS_MAX)),

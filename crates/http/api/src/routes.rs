@@ -326,6 +326,9 @@ pub(crate) fn table() -> Vec<Route> {
         route(Method::GET, "/v1/history", Action::ReadEvents, || {
             get(history::page)
         }),
+        route(Method::GET, "/v1/history/count", Action::ReadEvents, || {
+            get(history::count)
+        }),
         route(Method::GET, "/v1/history/rates", Action::ReadEvents, || {
             get(history::rates)
         }),

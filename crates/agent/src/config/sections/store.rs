@@ -1,3 +1,4 @@
+use tidings_history::IndexConfig;
 use tidings_raft::{DiskLimits, LogCompression};
 use tidings_timeline::Settings;
 
@@ -18,6 +19,8 @@ pub struct StoreConfig {
     pub snapshot_log_bytes: u64,
     /// Whether the log is compressed.
     pub log_compression: LogCompression,
+    /// Memory for the indexes that questions about the history use.
+    pub index_memory_bytes: u64,
 }
 
 /// How much of the history is checked at startup.
@@ -38,6 +41,7 @@ impl Default for StoreConfig {
             reserve_bytes: disk.free_reserve,
             snapshot_log_bytes: disk.snapshot_log_bytes,
             log_compression: disk.log_compression,
+            index_memory_bytes: IndexConfig::MEMORY_BYTES_DEFAULT,
         }
     }
 }
@@ -91,6 +95,12 @@ pub(super) static SECTION: Section = Section {
              except in an existing log of format 1, which earlier versions can then still open. \
              `\"lz4\"` also changes such a log to format 2, permanently. `\"none\"` compresses \
              no further entries.",
+        ),
+        Setting::new(
+            "store.index_memory_bytes",
+            &Field::new(|c| &mut c.store.index_memory_bytes, Size(MIB..=64 * GIB)),
+            "Memory for the indexes that searches and counts use. With too little, they load \
+             indexes from disk more often, and are slower.",
         ),
     ],
 };

@@ -1,5 +1,5 @@
-//! Browsing the history: `GET /v1/history` returns pages before or after any index or time, and
-//! `GET /v1/history/rates` counts events over time.
+//! Questions about the history: `GET /v1/history` returns pages before or after any index or time,
+//! `GET /v1/history/count` counts events exactly, and `GET /v1/history/rates` quickly. `tidings-history` answers them.
 //!
 //! ```text
 //!  oldest                  requested position                      newest
@@ -7,15 +7,18 @@
 //!                 From ◀─ before ─┴─ after ─▶   To
 //! ```
 //!
-//! Each request searches a bounded part of the history, however few events match its filter. `From` and `To` are
-//! the ends of this part, so that the client can continue from there.
+//! Each request searches for a limited time, however few events match its filter. `From` and `To` are the ends of the
+//! searched part, so that the client can continue from there.
 
-mod event_times;
+mod count;
 mod page;
-mod position;
-mod ranges;
+mod parameters;
+mod questions;
 mod rates;
+mod searched;
 
-pub(crate) use event_times::EventTimes;
+pub(crate) use count::count;
 pub(crate) use page::page;
+pub(crate) use parameters::parse_timeout;
+pub(crate) use questions::{QuestionSlots, ask};
 pub(crate) use rates::rates;

@@ -1,15 +1,16 @@
-//! Pages, rates, digests and the chain of digests of the history.
+//! Pages, counts, rates, digests and the chain of digests of the history.
 
 use serde_json::{Value, json};
 
 use super::operation::{
-    filter_parameters, json_response, json_response_of, query_parameter, reference, with_errors,
-    with_token_errors,
+    filter_parameters, json_response, json_response_of, query_parameter, reference,
+    summary_parameter, with_errors, with_token_errors,
 };
 
 pub(super) fn paths() -> Value {
     json!({
         "/v1/history": { "get": page() },
+        "/v1/history/count": { "get": count() },
         "/v1/history/rates": { "get": rates() },
         "/v1/history/digests": { "get": digests() },
         "/v1/history/head": { "get": head(), "post": seal() },
@@ -21,7 +22,7 @@ fn page() -> Value {
     let mut parameters = vec![
         query_parameter(
             "before",
-            "Return the newest frames before this index or time (RFC 3339). Without before and after: the newest frames.",
+            "Return the newest frames before this index or time. Without before and after: the newest frames.",
             json!({ "type": "string" }),
         ),
         query_parameter(
@@ -35,27 +36,126 @@ fn page() -> Value {
             json!({ "type": "integer", "minimum": 1, "maximum": 1000, "default": 100 }),
         ),
     ];
-    parameters.extend(filter_parameters());
-    let index = || json!({ "type": "integer" });
-    let operation = json!({
+    parameters.extend(question_parameters("100ms"));
+    parameters.push(summary_parameter());
+    let frames =
+        json!({ "Frames": { "type": "array", "maxItems": 1000, "items": reference("Frame") } });
+    question(json!({
         "operationId": "browseHistory",
         "summary": "Get a page of the history, before or after an index or time.",
-        "description": "Each request searches a bounded part of the history, from From to To. With a filter that matches few events, a page may have few frames or none: request the next page with before=From or after=To.",
+        "description": "Each request searches for a limited time, and covers the frames From to To. With a filter that matches few events, a page may have few frames or none: while More is true, request the next page with before=From or after=To.",
         "parameters": parameters,
-        "responses": { "200": json_response(json!({ "type": "object",
-            "required": ["Oldest", "Newest", "From", "To", "Frames"],
-            "properties": {
-                "Oldest": { "type": "integer", "description": "The oldest retained frame." },
-                "Newest": { "type": "integer", "description": "The newest frame." },
-                "From": index(), "To": index(),
-                "Frames": { "type": "array", "maxItems": 1000, "items": reference("Frame") },
-            } })) },
+        "responses": { "200": answer(&["Frames"], frames) },
+    }))
+}
+
+fn count() -> Value {
+    let (text, number) = (
+        || json!({ "type": "string" }),
+        || json!({ "type": "integer" }),
+    );
+    let mut parameters = vec![
+        query_parameter(
+            "by",
+            "Up to 8 fields to group by, separated by commas: topic, type, namespace, source, severity, node, sender, key, subject, publisher, or a path such as Payload.Allocation.JobID.",
+            text(),
+        ),
+        query_parameter(
+            "step",
+            "Also count in steps of time of this length, in whole seconds: 5m, 1h, 1d.",
+            text(),
+        ),
+        query_parameter(
+            "origin",
+            "A time at which a step begins. Default: 1970-01-01T00:00:00Z.",
+            text(),
+        ),
+        query_parameter(
+            "top",
+            "Return only this many groups, the largest. Ignored with after, and if More is true.",
+            json!({ "type": "integer", "minimum": 1 }),
+        ),
+        query_parameter("after", "Count only frames after this index.", number()),
+        query_parameter("before", "Count only frames before this index.", number()),
+    ];
+    parameters.extend(question_parameters("30s"));
+    let step = json!({ "type": "object", "required": ["Time", "Count"],
+        "properties": { "Time": { "type": "string", "description": "When the step begins." }, "Count": number() } });
+    let fields = json!({
+        "By": { "type": "array", "items": text() },
+        "StepMs": { "type": "integer", "description": "Only with step." },
+        "Total": { "type": "integer", "description": "All matching events." },
+        "Other": { "type": "integer", "description": "The events in groups beyond top." },
+        "Groups": { "type": "array", "description": "The largest first.",
+            "items": { "type": "object", "required": ["Values", "Count"], "properties": {
+                "Values": { "type": "array", "description": "One for each field of By; null if the events lack it.",
+                    "items": { "type": ["string", "number", "boolean", "null"] } },
+                "Count": number(),
+                "Steps": { "type": "array", "description": "Only with step: the steps that have events.", "items": step },
+            } } },
     });
+    question(json!({
+        "operationId": "countHistory",
+        "summary": "Count events exactly, by groups and steps of time.",
+        "description": "If More is true, the limit on time or groups was reached, and the numbers are exact for the frames From to To. Repeat the request with after=To, and with before set to Newest + 1 of the first response, and add the numbers up.",
+        "parameters": parameters,
+        "responses": { "200": answer(&["By", "Total", "Other", "Groups"], fields) },
+    }))
+}
+
+/// The parameters that select the events of a page or count.
+fn question_parameters(timeout: &str) -> Vec<Value> {
+    let text = |name, description| query_parameter(name, description, json!({ "type": "string" }));
+    let mut parameters = vec![
+        text(
+            "since",
+            "Only events whose Time is this or later: RFC 3339, 2026-12-25 14:30, 14:30, today, yesterday, or 2h for two hours ago.",
+        ),
+        text("until", "Only events whose Time is before this."),
+        text(
+            "tz",
+            "The time zone of times without one, such as Europe/Berlin or -05:00. Default: UTC.",
+        ),
+        text(
+            "now",
+            "The time that today, 14:30 and 2h refer to, in RFC 3339. Default: the server's clock.",
+        ),
+        query_parameter(
+            "timeout",
+            "How long the server searches, at most 5m.",
+            json!({ "type": "string", "default": timeout }),
+        ),
+    ];
+    parameters.extend(filter_parameters());
+    parameters
+}
+
+/// The response of a page or count, which has these fields of its own.
+fn answer(required: &[&str], mut fields: Value) -> Value {
+    let index = |description| json!({ "type": "integer", "description": description });
+    fields["Oldest"] = index("The oldest retained frame.");
+    fields["Newest"] = index("The newest frame.");
+    fields["From"] = index("The first frame that was searched.");
+    fields["To"] = index("The last frame that was searched.");
+    fields["More"] =
+        json!({ "type": "boolean", "description": "Whether frames are left to search." });
+    fields["Notice"] = json!({ "type": "string",
+        "description": "If nothing matched: why the filter could not be evaluated for events." });
+    let required = [&["Oldest", "Newest", "From", "To", "More"], required].concat();
+    json_response(json!({ "type": "object", "required": required, "properties": fields }))
+}
+
+/// Adds the errors of questions.
+fn question(operation: Value) -> Value {
     with_token_errors(with_errors(
         operation,
         &[
             ("400", "A parameter is invalid."),
             ("500", "The history is damaged."),
+            (
+                "503",
+                "Too many questions are running (overloaded); see Retry-After.",
+            ),
         ],
     ))
 }
@@ -75,7 +175,7 @@ fn rates() -> Value {
     let operation = json!({
         "operationId": "historyRates",
         "summary": "Count the events of each topic in equal steps of time.",
-        "description": "Steps begin at multiples of their length since 1970. Events count when they happened, also if they were published later. If a step has more than about a thousand events, the server counts a sample and estimates the total.",
+        "description": "Steps begin at multiples of their length since 1970. Events count when they happened, also if they were published later. If exact numbers would take more than 0.1 s, the server estimates steps with more than about a thousand events from a sample.",
         "parameters": parameters,
         "responses": { "200": json_response(json!({ "type": "object",
             "required": ["From", "StepMs", "Exact", "Topics"],

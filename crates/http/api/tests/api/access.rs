@@ -178,6 +178,7 @@ const ROUTES: &[(&str, &str, Needs)] = &[
     ("get", "/v1/gluster/settings", Right("Servers", "read")),
     ("put", "/v1/gluster/settings", Right("Servers", "write")),
     ("get", "/v1/history", Events("read")),
+    ("get", "/v1/history/count", Events("read")),
     ("get", "/v1/history/rates", Events("read")),
     ("get", "/v1/history/head", Right("Servers", "read")),
     ("post", "/v1/history/head", Right("Servers", "write")),
@@ -385,6 +386,9 @@ async fn teams_see_and_change_only_their_own_events() {
     let target = "/v1/event/stream?namespace=*&from=beginning";
     let mut stream = server.follow(target, &[("x-nomad-token", &b)]).await;
     assert_eq!(stream.frames(1).await[0]["Events"][0]["Namespace"], "b");
+    let target = "/v1/history/count?namespace=*&by=namespace";
+    let count = send(&server, &b, "GET", target, &Value::Null).await;
+    assert_eq!(count["Groups"], json!([{ "Values": ["b"], "Count": 1 }]));
     let rates = send(
         &server,
         &b,

@@ -172,6 +172,85 @@ async fn pages_begin_after_removed_frames() {
 }
 
 #[tokio::test]
+async fn range_of_time_includes_events_that_were_published_late() {
+    let server = recorded(50).await;
+    let late = format!(r#"{{"Topic":"Late","Type":"T","Time":"{}"}}"#, second(11));
+    server.timeline.publish(&late);
+    let range = format!("since={}&until={}", second(10), second(13));
+    let page = server
+        .get(&format!("/v1/history?{range}&timeout=1m"))
+        .await
+        .json();
+    assert_eq!(
+        (indexes(&page), &page["More"]),
+        (vec![10, 11, 12, 51], &json!(false))
+    );
+    let first = server
+        .get(&format!("/v1/history?{range}&after=0&limit=1&timeout=1m"))
+        .await
+        .json();
+    assert_eq!((indexes(&first), &first["More"]), (vec![10], &json!(true)));
+}
+
+#[tokio::test]
+async fn count_has_groups_steps_and_the_sum_of_the_others() {
+    let server = recorded(50).await;
+    let target = format!(
+        "/v1/history/count?by=topic&step=30s&origin={}&top=1",
+        second(1)
+    );
+    let time = |at| second(at).parse::<tidings_event::Timestamp>().unwrap();
+    let steps = json!([{ "Time": time(1), "Count": 27 }, { "Time": time(31), "Count": 18 }]);
+    assert_eq!(
+        server.get(&target).await.json(),
+        json!({ "By": ["topic"], "StepMs": 30_000, "Total": 50, "Other": 5,
+            "Groups": [{ "Values": ["Often"], "Count": 45, "Steps": steps }],
+            "Oldest": 1, "Newest": 50, "From": 1, "To": 50, "More": false })
+    );
+}
+
+#[tokio::test]
+async fn count_past_its_time_is_partial_and_has_all_groups() {
+    let server = recorded(50).await;
+    let first = server
+        .get("/v1/history/count?by=topic&top=1&timeout=0s")
+        .await
+        .json();
+    assert_eq!(
+        (&first["More"], &first["To"], &first["Total"]),
+        (&json!(true), &json!(1), &json!(1))
+    );
+    let rest = server
+        .get("/v1/history/count?by=topic&top=1&after=1&before=51")
+        .await
+        .json();
+    let groups = json!([{ "Values": ["Often"], "Count": 44 }, { "Values": ["Rare"], "Count": 5 }]);
+    assert_eq!((&rest["More"], &rest["Groups"]), (&json!(false), &groups));
+}
+
+#[tokio::test]
+async fn empty_answer_explains_a_number_that_is_stored_as_a_string() {
+    let server = Server::start().await;
+    server
+        .timeline
+        .publish(r#"{"Topic":"T","Type":"T","Payload":{"size":"7"}}"#);
+    for route in ["history", "history/count"] {
+        let ask = async |filter| {
+            server
+                .get(&format!("/v1/{route}?filter={filter}"))
+                .await
+                .json()
+        };
+        let answer = ask("Payload.size%3E5").await;
+        assert!(
+            answer["Notice"].as_str().unwrap().contains("Payload.size"),
+            "{answer}"
+        );
+        assert_eq!(ask("Payload.size==%228%22").await.get("Notice"), None);
+    }
+}
+
+#[tokio::test]
 async fn rates_count_events_by_topic_and_step() {
     let server = recorded(50).await;
     let span = format!("from={}&to={}&step=10s", second(0), second(60));
@@ -237,7 +316,8 @@ async fn rates_of_many_events_are_estimated() {
             r#"{{"Topic":"{topic}","Type":"T","Time":"{time}","Payload":{{"p":"{padding}"}}}}"#
         ));
     }
-    let span = format!("from={}&to={}&step=20s", second(0), second(20));
+    // Only steps of whole seconds can be counted with indexes.
+    let span = format!("from={}&to={}&step=720h1ms", second(0), second(20));
     let rates = server
         .get(&format!("/v1/history/rates?{span}"))
         .await
@@ -252,7 +332,18 @@ async fn rates_of_many_events_are_estimated() {
 async fn invalid_history_requests_are_rejected() {
     let server = recorded(3).await;
     for (path, code) in [
-        ("/v1/history?before=yesterday", "moment_invalid"),
+        ("/v1/history?before=soon", "moment_invalid"),
+        ("/v1/history?since=soon", "time_invalid"),
+        ("/v1/history?since=1h&until=2h", "range_invalid"),
+        ("/v1/history?timeout=1h", "timeout_invalid"),
+        ("/v1/history/count?by=colour", "by_invalid"),
+        (
+            "/v1/history/count?by=key,key,key,key,key&by=key,key,key,key",
+            "by_invalid",
+        ),
+        ("/v1/history/count?step=500ms", "step_invalid"),
+        ("/v1/history/count?top=0", "top_invalid"),
+        ("/v1/history/count?after=today", "moment_invalid"),
         ("/v1/history?before=1&after=2", "before_and_after"),
         ("/v1/history?limit=0", "limit_invalid"),
         ("/v1/history?limit=1001", "limit_invalid"),

@@ -5,7 +5,8 @@ use std::ops::Range;
 use tidings_event::{DigestFilter, Index};
 use tidings_timeline::{HistoryError, HistoryReader};
 
-use crate::frame_lines::{index_of, split_lines};
+use crate::lines::{index_of, split_lines};
+use crate::question::Order;
 
 /// Size of the first read in a range; each further one is twice as large. A read does not stop at the end of its range,
 /// and most ranges are short.
@@ -40,12 +41,12 @@ pub(super) fn read_ranges(
             read_bytes = (2 * read_bytes).min(bytes_max);
             next = read.next;
             let mut used = 0;
-            for line in split_lines(&read.bytes) {
+            for line in split_lines(&read.bytes, Order::OldestFirst) {
                 if index_of(line) >= range.end {
                     next = index_of(line);
                     break;
                 }
-                used += line.len() + 1;
+                used += line.len();
                 on_line(line);
             }
             bytes += used;

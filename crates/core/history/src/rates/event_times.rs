@@ -17,7 +17,7 @@ const CLOCK_AHEAD_MICROS: i64 = 600_000_000;
 ///
 /// The times of a range are found on demand, from the newest frame backwards, and remembered.
 #[derive(Debug, Default)]
-pub(crate) struct EventTimes {
+pub struct EventTimes {
     timeline: Option<TimelineId>,
     /// Consecutive blocks.
     blocks: VecDeque<Block>,

@@ -1,7 +1,7 @@
+//! Finds the place of a time in the history.
+
 use tidings_event::{DigestFilter, FrameView, Index, Timestamp};
 use tidings_timeline::{HistoryError, HistoryReader};
-
-use crate::error::{ApiError, excerpt};
 
 /// Bytes to read around a frame to determine its time.
 const PROBE_BYTES: usize = 4 << 10;
@@ -11,45 +11,19 @@ const PROBE_FRAMES: usize = 5;
 /// which takes a few milliseconds.
 const SCAN_PROBES: u64 = 32;
 
-/// A position in the history that a client requests.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Position {
-    Index(Index),
-    Time(Timestamp),
-}
-
-impl Position {
-    /// Parses an index or an RFC 3339 time. `name` is the parameter's name.
-    pub(super) fn parse(name: &str, text: &str) -> Result<Position, ApiError> {
-        if let Ok(index) = text.parse() {
-            return Ok(Position::Index(Index(index)));
-        }
-        text.parse().map(Position::Time).map_err(|_| {
-            ApiError::bad_request(
-                "moment_invalid",
-                format!(
-                    "{name}={} is neither an index nor a time: use, for example, 4711 or 2026-11-22T07:45:00Z",
-                    excerpt(text)
-                ),
-            )
-        })
+/// The first frame at or after a time; if there is none, the index after the newest frame. Where times do not ascend, it
+/// follows the majority of the events. Blocks.
+///
+/// # Errors
+/// The history is damaged or cannot be read.
+pub fn first_frame_at(history: &dyn HistoryReader, time: Timestamp) -> Result<Index, HistoryError> {
+    let (oldest, end) = (history.oldest(), history.newest().next());
+    let found = first_at(history, time, oldest, end)?;
+    if found > oldest {
+        return Ok(found);
     }
-
-    /// The first frame at or after this position. If there is none, the index after the newest frame. Blocks.
-    pub(super) fn first_frame(self, history: &dyn HistoryReader) -> Result<Index, HistoryError> {
-        match self {
-            Position::Index(index) => Ok(index),
-            Position::Time(time) => {
-                let (oldest, end) = (history.oldest(), history.newest().next());
-                let found = first_at(history, time, oldest, end)?;
-                if found > oldest {
-                    return Ok(found);
-                }
-                // Either all frames are newer, or older events were imported after newer ones.
-                first_after_imported(history, time, oldest, end)
-            }
-        }
-    }
+    // Either all frames are newer, or older events were imported after newer ones.
+    first_after_imported(history, time, oldest, end)
 }
 
 /// Finds the first frame of `from..to` that is not older than `time`; `to` if there is none. Blocks.
@@ -57,7 +31,7 @@ impl Position {
 /// Times mostly ascend, but a publisher may import events of last year, or with a time in the future. So the search
 /// goes back from the newest frame in growing steps before it bisects. It finds recent events reliably, unless an
 /// import lies between them and the end.
-pub(super) fn first_at(
+pub(crate) fn first_at(
     history: &dyn HistoryReader,
     time: Timestamp,
     from: Index,

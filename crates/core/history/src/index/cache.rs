@@ -1,0 +1,59 @@
+//! Keeps recently used sections in memory.
+
+use std::any::Any;
+use std::sync::Arc;
+
+use lru::LruCache;
+use parking_lot::Mutex;
+
+use super::part::Section;
+
+/// Memory of an entry besides its value.
+const ENTRY_BYTES: u64 = 128;
+
+type Value = Arc<dyn Any + Send + Sync>;
+
+/// Decoded sections by the ID of their part. Evicts the least recently used ones above a total size.
+pub(super) struct SectionCache {
+    bytes_max: u64,
+    entries: Mutex<Entries>,
+}
+
+struct Entries {
+    values: LruCache<(u64, Section), (Value, u64)>,
+    bytes: u64,
+}
+
+impl SectionCache {
+    pub(super) fn new(bytes_max: u64) -> SectionCache {
+        SectionCache {
+            bytes_max,
+            entries: Mutex::new(Entries {
+                values: LruCache::unbounded(),
+                bytes: 0,
+            }),
+        }
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.entries.lock().bytes
+    }
+
+    pub(super) fn get<T: Send + Sync + 'static>(&self, key: (u64, Section)) -> Option<Arc<T>> {
+        let value = Arc::clone(&self.entries.lock().values.get(&key)?.0);
+        value.downcast().ok()
+    }
+
+    pub(super) fn insert(&self, key: (u64, Section), value: Value, bytes: u64) {
+        let mut entries = self.entries.lock();
+        entries.bytes += bytes + ENTRY_BYTES;
+        if let Some((_, replaced)) = entries.values.put(key, (value, bytes + ENTRY_BYTES)) {
+            entries.bytes -= replaced;
+        }
+        while entries.bytes > self.bytes_max
+            && let Some((_, (_, evicted))) = entries.values.pop_lru()
+        {
+            entries.bytes -= evicted;
+        }
+    }
+}

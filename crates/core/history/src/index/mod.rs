@@ -1,0 +1,50 @@
+//! Indexes that tell which events cannot match a question.
+//!
+//! ```text
+//!  segment of the history   ┌───────────── 4711.ndjson ─────────────┐┌──── active ─────┐
+//!  parts of the index       └── index/4711.index: one or more ──────┘└─┴─┴─┘ in memory  └ read as a whole
+//! ```
+//!
+//! A **part** describes up to about 65,000 consecutive events, in sections that are loaded one by one:
+//!
+//! | section | contents |
+//! | --- | --- |
+//! | shapes, and a column of them | namespace, topic, type, source and severity of each event |
+//! | columns of times, nodes and frames | the second, the node that it is about, and the frame of each event |
+//! | keys | for the hash of each key and filter key, its events |
+//! | words, codes | for each token of the events' texts, the blocks of events that have it |
+//! | IDs | the generated IDs, which searches match too |
+//!
+//! Each topic of each namespace has a dictionary of its own. A caller's question uses only those of topics that it may
+//! read entirely, so the time of an answer does not depend on the content of hidden events.
+
+mod builder;
+mod cache;
+mod column;
+mod dictionary;
+mod file;
+mod ids;
+mod indexer;
+mod indexes;
+mod keys;
+mod maintenance;
+mod pace;
+mod part;
+mod plan;
+mod postings;
+mod reader;
+mod select;
+mod shapes;
+#[cfg(test)]
+mod tests;
+mod tokens;
+mod verify;
+
+pub(crate) use column::{Column, FrameColumn};
+pub use indexer::Indexer;
+pub use indexes::{IndexConfig, IndexStatus, Indexes};
+pub(crate) use part::{Parts, Unusable};
+pub(crate) use plan::Plan;
+pub(crate) use reader::PartReader;
+pub(crate) use shapes::Shape;
+pub use verify::{IndexFault, verify_indexes};

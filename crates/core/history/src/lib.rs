@@ -1,0 +1,31 @@
+//! Answers questions about the past: what happened, how often, and what was true then.
+//!
+//! ```text
+//!  Question ──▶ Past ──for each part of the history──▶ index: which events can match? ──▶ read them ──▶ Filter
+//!                                                        └──▶ count them without reading, if the index knows enough
+//! ```
+//!
+//! An [`Indexer`] derives the indexes in the background. They only rule events out: a part of the history without a
+//! usable index is read as a whole, with the same result. Every question has a [`Limit`], and reports which frames it
+//! has [`Searched`], so that the next request can continue. All calls block.
+
+mod count;
+mod index;
+mod limit;
+mod lines;
+mod notice;
+mod page;
+mod past;
+mod position;
+mod question;
+mod rates;
+mod walk;
+
+pub use count::{CELLS_MAX, Counts, Group, Grouping, Steps};
+pub use index::{IndexConfig, IndexFault, IndexStatus, Indexer, Indexes, verify_indexes};
+pub use limit::Limit;
+pub use page::Page;
+pub use past::Past;
+pub use position::first_frame_at;
+pub use question::{Order, Question, Searched};
+pub use rates::{EventTimes, RateSpan, RateStep};
