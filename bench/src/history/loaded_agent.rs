@@ -20,7 +20,7 @@ use crate::process::Server;
 
 const CONFIG: &str = "[retention]\nage = \"off\"\nbytes = \"off\"\n";
 /// A quick run has several segments too.
-const QUICK_CONFIG: &str = "[store]\nsegment_bytes = \"4MiB\"\n";
+const QUICK_CONFIG: &str = "[store]\nsegment_bytes = \"2MiB\"\n";
 /// Size of one request while loading.
 const REQUEST_BYTES: usize = 8 << 20;
 /// The agent leaves less than this without an index.

@@ -37,7 +37,7 @@ use report::{Answers, Figures};
 use timing::Effort;
 
 const EVENTS: u64 = 1_000_000;
-const QUICK_EVENTS: u64 = 10_000;
+const QUICK_EVENTS: u64 = 5_000;
 
 /// Options of `history`.
 #[derive(Args, Debug)]
