@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use tidings_client::{Client, ClientError, EventsRequest, HistoryPlace, Selection};
 
-/// Time before the first check, so that a stream with events needs none; and between further checks.
-const FIRST_CHECK_DELAY: Duration = Duration::from_millis(500);
-const CHECK_INTERVAL: Duration = Duration::from_secs(3);
+/// Time before the first check, so that a stream with events needs none. It doubles up to the maximum.
+const CHECK_DELAY_MIN: Duration = Duration::from_millis(500);
+const CHECK_DELAY_MAX: Duration = Duration::from_secs(60);
 /// Time limit of one check, so that a stream does not cause a search of a long history.
 const CHECK_TIME_MAX: Duration = Duration::from_secs(3);
 
@@ -32,8 +32,10 @@ pub async fn wait_for_notice(client: &Client, selection: &Selection) -> String {
     }
     let mut request = EventsRequest::new(selection.clone());
     (request.newest_first, request.limit) = (true, Some(1));
-    tokio::time::sleep(FIRST_CHECK_DELAY).await;
+    let mut delay = CHECK_DELAY_MIN;
     loop {
+        tokio::time::sleep(delay).await;
+        delay = (delay * 2).min(CHECK_DELAY_MAX);
         let mut pages = client.events(request.clone());
         // A failed check has no notice, and the stream reports a lost connection.
         let _ = tokio::time::timeout(CHECK_TIME_MAX, pages.collect()).await;
@@ -43,6 +45,5 @@ pub async fn wait_for_notice(client: &Client, selection: &Selection) -> String {
         if let Some(newest) = pages.newest() {
             (request.newest_first, request.after) = (false, Some(newest));
         }
-        tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
