@@ -13,6 +13,8 @@ use crate::printable::printable;
 
 /// Largest width of a column. A longer value shifts only the rest of its own line.
 const COLUMN_WIDTH_MAX: usize = 36;
+/// Lines of a terminal that a warning or a failure may fill, because its reason is often at the end.
+const MARKED_LINES_MAX: usize = 3;
 /// Most columns between the time and the sentence.
 const COLUMNS_MAX: usize = 5;
 
@@ -37,7 +39,7 @@ pub enum Layout {
 /// ```
 ///
 /// On a terminal, times are local, a heading precedes the events of each day, and lines are cut at the terminal's
-/// width. Warnings and failures have a sign and a color instead, and are not cut. Elsewhere each line has the full
+/// width. Warnings and failures have a sign and a color, and may be longer. Elsewhere each line has the full
 /// timestamp and is complete.
 #[derive(Debug)]
 pub struct EventFormatter {
@@ -136,8 +138,12 @@ impl EventFormatter {
         }
         let marked = |style, sign| terminal.paint(style, format!("{sign} {}", row.text).trim_end());
         let (text, width) = match (terminal.width, severity) {
-            (Some(_), Severity::Error) => (marked(Style::Red, '✗'), None),
-            (Some(_), Severity::Warning) => (marked(Style::Yellow, '!'), None),
+            (Some(width), Severity::Error) => {
+                (marked(Style::Red, '✗'), Some(width * MARKED_LINES_MAX))
+            }
+            (Some(width), Severity::Warning) => {
+                (marked(Style::Yellow, '!'), Some(width * MARKED_LINES_MAX))
+            }
             (width, _) => (row.text.clone(), width),
         };
         let line = format!("{line} {text}");

@@ -5,6 +5,9 @@
 mod real_agent;
 mod terminal;
 
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpListener;
+
 use real_agent::{Agent, describe, event_lines, output, tidings};
 use rustix::process::Signal;
 use terminal::Terminal;
@@ -151,4 +154,28 @@ fn terminal_views_find_and_mark_an_old_failure() {
     let count = Terminal::start(&agent.client(&["count", "--by", "topic"]), 20, 80);
     count.wait_for("Count       1,500  █████");
     count.wait_for("Allocation      1  ▏");
+}
+
+#[test]
+fn long_questions_show_progress_until_ctrl_c() {
+    // Each response says that half of the history has been searched.
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    std::thread::spawn(move || {
+        let body = r#"{"Oldest":1,"Newest":10,"From":1,"To":5,"More":true,"Frames":[],"Total":0,"Groups":[]}"#;
+        for mut socket in listener.incoming().flatten() {
+            let lines = BufReader::new(&socket).lines().map_while(Result::ok);
+            lines.take_while(|line| !line.is_empty()).for_each(drop);
+            std::thread::sleep(std::time::Duration::from_millis(50));
+            let _ = write!(socket, "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n{body}");
+        }
+    });
+    for verb in ["history", "count"] {
+        let mut terminal = Terminal::start(tidings().args(["--addr", &address, verb]), 10, 100);
+        terminal.wait_for("50%");
+        terminal.signal(Signal::INT);
+        assert_eq!(terminal.wait().code(), Some(1));
+        terminal.wait_for("the answer is incomplete");
+        assert!(!terminal.text().contains("50%"), "{}", terminal.text());
+    }
 }

@@ -185,8 +185,12 @@ fn range_before_the_retained_history_is_reported() {
     let flags = ["--dev", "--http", "127.0.0.1:0"];
     let agent = Agent::spawn_with_variables(data.path(), &flags, &variables).unwrap();
     agent.wait_until_ready();
+    let event = json!({ "Topic": "T", "Type": "t", "Payload": { "text": "x".repeat(50_000) } });
+    for _ in 0..3 {
+        publish(&agent, &format!("{event}\n").repeat(25));
+    }
     eventually("retention", || {
-        publish(&agent, &event_lines(0..2500));
+        std::thread::sleep(Duration::from_millis(200));
         let (_, notes) = ask(&agent, &["history", "--since", "1h", "--limit", "1"]);
         notes
             .contains("earlier events are no longer retained")
@@ -253,7 +257,7 @@ fn older_agent_is_reported_instead_of_a_wrong_answer() {
         for mut socket in listener.incoming().flatten() {
             let lines = BufReader::new(&socket).lines().map_while(Result::ok);
             let head: String = lines.take_while(|line| !line.is_empty()).collect();
-            let frame = r#"{"Index":1,"Events":[{"Index":1,"Topic":"Job","Type":"JobRegistered","Key":"web","Payload":{"Job":{"ID":"web","Status":"running"}}}]}"#;
+            let frame = r#"{"Index":1,"Events":[{"Index":1,"Topic":"Job","Type":"JobRegistered","Key":"web","Payload":{"Job":{"ID":"web","Name":"web","Status":"running"}}}]}"#;
             let page = format!(r#"{{"Oldest":1,"Newest":1,"From":1,"To":1,"Frames":[{frame}]}}"#);
             let (status, body) = match head.split([' ', '?']).nth(1) {
                 Some("/v1/history") => ("200 OK", page.as_str()),
