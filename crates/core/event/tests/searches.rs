@@ -1,4 +1,4 @@
-//! Searches for words in events. The tests of the web page use the same examples.
+//! Searches for words in events, and the values by which events are grouped.
 
 #![allow(clippy::unwrap_used)] // clippy does not regard helper functions as tests
 
@@ -8,8 +8,8 @@ use proptest::prelude::*;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tidings_event::{
-    EventView, Expression, ExpressionError, Filter, FrameView, NamespaceSet, SearchError, Selected,
-    TopicSet, Visibility, filter_with_search,
+    EventView, Expression, ExpressionError, Filter, FrameView, GroupField, NamespaceSet, Rule,
+    Rules, SearchError, Selected, TopicSet, Visibility, filter_with_search,
 };
 
 #[derive(Deserialize)]
@@ -72,6 +72,179 @@ fn searches_find_the_same_events_as_on_the_web_page() {
             assert!(!finds(search, &line), "{search} in {line}");
         }
     }
+}
+
+/// A frame with an event of this topic and type, sent by `server-1`.
+fn line_of(topic: &str, r#type: &str, payload: &str) -> String {
+    let event = json!({ "Topic": topic, "Type": r#type, "Key": "k-17", "Namespace": "",
+        "FilterKeys": null, "Id": "1", "Node": "server-1", "Source": "nomad" });
+    line(&event, payload)
+}
+
+/// Checks searches, which are separated by `|`.
+fn assert_finds(line: &str, found: &str, missing: &str) {
+    for (searches, expected) in [(found, true), (missing, false)] {
+        for search in searches.split('|') {
+            assert_eq!(finds(search, line), expected, "{search} in {line}");
+        }
+    }
+}
+
+#[test]
+fn prefixes_find_whole_words_values_and_exact_case() {
+    let log = |payload| line_of("Log", "Line", payload);
+    assert_finds(
+        &log(r#"{"oom_killed":"false","room":"chatroom","zoom":1.5}"#),
+        "OOM|value:OOM|case:oom|word:OOM_killed|word:room|value:1.5|-exact:OOM|-word:oom",
+        "word:oom|case:OOM|value:killed|value:word:room|exact:oom|-value:oom",
+    );
+    assert_finds(
+        &log(r#"{"text":"first\nOOM Killed: \u00dcber \"x\""}"#),
+        r#"exact:OOM|EXACT:OOM|word:value:case:OOM|exact:"OOM Killed"|word:über|case:Über|exact:x|word:text"#,
+        r#"exact:oom|word:nOOM|word:ber|case:über|exact:"OOM Kill"|value:"text first"|-exact:"OOM Killed""#,
+    );
+    assert_finds(
+        &log("null"),
+        "exact:Log|word:key:17|case:type:Line|exact:node:server-1",
+        "word:key:k-1|case:topic:log|key:word:17",
+    );
+}
+
+#[test]
+fn exact_search_finds_only_real_hits_among_events_of_nomad() {
+    let stream = include_str!("../../../../interop/fixtures/nomad-1.1.0/event-stream.ndjson");
+    let frames = stream
+        .lines()
+        .map(|it| serde_json::from_str::<Value>(it).unwrap());
+    let events = frames.flat_map(|mut frame| match frame["Events"].take() {
+        Value::Array(events) => events,
+        _ => Vec::new(),
+    });
+    let lines = events.map(|event| {
+        let name = |field: &str| event[field].as_str().unwrap();
+        line_of(name("Topic"), name("Type"), &event["Payload"].to_string())
+    });
+    let mut hits: Vec<String> = lines.filter(|line| finds("OOM", line)).collect();
+    assert!(hits.len() > 1);
+    let real = hits[0].replace("Exit Code: ", "OOM Killed, Exit Code: ");
+    hits.push(real.clone());
+    hits.retain(|line| finds("exact:OOM", line));
+    assert_eq!(hits, [real]);
+}
+
+const ALLOCATION: &str =
+    r#"{"Allocation":{"Name":"web.app[0]","ClientStatus":"failed","NodeName":"worker-17"}}"#;
+
+#[test]
+fn searches_find_severity_subject_and_the_node_that_an_event_is_about() {
+    assert_finds(
+        &line_of("Allocation", "AllocationUpdated", ALLOCATION),
+        r#"severity:error|Severity:WARNING|severity:"error"|subject:WEB.app|exact:subject:web|node:worker-17|node:server-1"#,
+        "-severity:error|subject:k-17|subject:worker|-subject:web|node:web|word:node:worker-1|-node:worker",
+    );
+    assert_finds(
+        &line_of("Backup", "Done", r#"{"error":0}"#),
+        "severity:info|-severity:warning|subject:k-17",
+        "severity:error|severity:high",
+    );
+}
+
+/// These searches had no prefixes in earlier versions.
+#[test]
+fn term_with_a_prefix_still_finds_its_own_text() {
+    let text =
+        r#"severity:error severity:high password:abcd Case:Closed subject:"hi" value:"" exact:"#;
+    let line = line_of("Log", "Line", &json!({ "text": text }).to_string());
+    assert_finds(
+        &line,
+        r#"severity:error|severity:high|word:abc|case:closed|subject:"hi"|value:""|exact:"#,
+        "-severity:error|-word:abc|subject:ho|word:bcd",
+    );
+}
+
+#[test]
+fn searches_use_the_rules_of_their_filter() {
+    let rules = |word: &str| {
+        let rule = json!({ "title": [format!("Backup {word}")], "subject": [format!("{word}-{{db}}")],
+            "node": [format!("{word}-host")], "severity": [if word == "broke" { "error" } else { "info" }] });
+        let rule = Arc::new(Rule::parse(&rule).unwrap());
+        Rules::with_registered([("Backup".to_owned(), "Ended".to_owned(), rule)])
+    };
+    let line = line_of("Backup", "Ended", r#"{"db":"orders"}"#);
+    for search in [
+        "broke",
+        "word:broke",
+        "subject:broke-orders",
+        "node:broke-host",
+        "severity:error",
+    ] {
+        let filter = filter(Expression::with_search(None, search).unwrap());
+        for (rules, expected) in [
+            (rules("worked"), Selected::None),
+            (rules("broke"), Selected::All),
+            (Rules::default(), Selected::None),
+        ] {
+            let filter = filter.clone().with_rules(rules);
+            assert_eq!(filter.select(line.as_bytes()), Ok(expected), "{search}");
+        }
+    }
+}
+
+fn group_value(field: &str, line: &str) -> String {
+    let field: GroupField = field.parse().unwrap();
+    assert_eq!(field.to_string().parse(), Ok(field.clone()));
+    let frame = FrameView::parse(line.as_bytes()).unwrap();
+    let mut value = Vec::new();
+    field.push_value(&frame.events()[0], Rules::built_in(), &mut value);
+    String::from_utf8(value).unwrap()
+}
+
+#[test]
+fn events_are_grouped_by_named_fields() {
+    let line = line_of("Allocation", "AllocationUpdated", ALLOCATION);
+    for (field, expected) in [
+        ("TOPIC", "Allocation"),
+        ("Type", "AllocationUpdated"),
+        ("namespace", ""),
+        ("source", "nomad"),
+        ("severity", "error"),
+        ("node", "worker-17"),
+        ("sender", "server-1"),
+        ("key", "k-17"),
+        ("subject", "web.app[0]"),
+        ("publisher", ""),
+        ("payload.Allocation.ClientStatus", "failed"),
+    ] {
+        assert_eq!(group_value(field, &line), format!("\"{expected}\""));
+    }
+    let error = "job".parse::<GroupField>().unwrap_err().to_string();
+    assert!(error.contains("use topic, type, "), "{error}");
+}
+
+#[test]
+fn equal_values_of_payloads_are_one_group() {
+    let value = |json: &str| {
+        group_value(
+            "Payload.a",
+            &line_of("T", "T", &format!("{{\"a\":{json}}}")),
+        )
+    };
+    for (json, expected) in [
+        ("100", "100"),
+        ("1.0e2", "100"),
+        ("-0", "0"),
+        ("1.50", "1.5"),
+        ("123456789012345678901", "123456789012345678901"),
+        ("1e999", r#""1e999""#),
+        ("true", "true"),
+        (r#""\u00fc\/\n""#, r#""ü/\n""#),
+        (r#"[1,"a"]"#, r#""[1,\"a\"]""#),
+    ] {
+        assert_eq!(value(json), expected);
+    }
+    let cut = format!("\"{}…\"", "ü".repeat(510));
+    assert_eq!(value(&format!("\"{}\"", "ü".repeat(600))), cut);
+    assert_eq!(group_value("Payload.a", &line_of("T", "T", "null")), "null");
 }
 
 #[test]
