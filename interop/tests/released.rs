@@ -10,6 +10,7 @@ use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use flate2::read::GzDecoder;
@@ -108,7 +109,42 @@ fn check_data_dir(release: Release, archive: &str) -> Result<()> {
     assert_eq!(status["Timeline"]["Id"], expected.timeline.as_str());
     assert_eq!(status["Settings"], expected.settings);
 
+    check_indexes(&agent, &folder.path().join("data"), &expected)?;
     check_contents(&agent, expected)
+}
+
+/// Every sealed segment gets an index, outside of the folder that the release reads, and counts stay exact.
+fn check_indexes(agent: &Agent, data: &Path, expected: &Contents) -> Result<()> {
+    let count_files = |folder: &str, ending: &str| {
+        let files = fs::read_dir(data.join(folder))
+            .into_iter()
+            .flatten()
+            .flatten();
+        files
+            .filter(|file| file.path().extension().is_some_and(|it| it == ending))
+            .count()
+    };
+    let sealed = count_files("history", "ndjson") - 1;
+    ensure!(sealed > 0, "the fixture has no sealed segment");
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while count_files("index", "index") < sealed {
+        ensure!(Instant::now() < deadline, "the segments got no indexes");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    let events = expected
+        .history
+        .iter()
+        .filter_map(|frame| frame["Events"].as_array());
+    let before = expected
+        .history
+        .last()
+        .and_then(|frame| frame["Index"].as_u64());
+    let target = format!(
+        "/v1/history/count?namespace=*&before={}",
+        before.unwrap_or(0) + 1
+    );
+    assert_eq!(agent.get_json(&target)?["Total"], events.flatten().count());
+    Ok(())
 }
 
 fn check_contents(agent: &Agent, expected: Contents) -> Result<()> {

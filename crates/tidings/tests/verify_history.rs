@@ -311,3 +311,49 @@ fn head_proves_what_a_restored_cluster_contains() {
     fs::write(&newer, publish_and_seal(&agent, 20..30)).unwrap();
     agent.ok(&["verify", "--against", newer.to_str().unwrap()]);
 }
+
+#[test]
+fn damaged_index_is_noted_changes_no_answer_and_is_built_again() {
+    let folder = tempfile::tempdir().unwrap();
+    let agent = Agent::start(folder.path());
+    publish_and_seal(&agent, 0..2_000);
+    let index_status = |agent: &Agent| agent.status()["HistoryIndex"].clone();
+    let wait_for_index = |agent: &Agent, damaged: u64| {
+        eventually("the index", || {
+            let status = index_status(agent);
+            let is_built = status["Bytes"] != 0 && status["UnindexedBytes"] == 0;
+            (is_built && status["DamagedFiles"] == damaged).then_some(())
+        });
+    };
+    wait_for_index(&agent, 0);
+    let counted = agent.ok(&["count", "--by", "type"]);
+    assert!(
+        counted.contains("2000") || counted.contains("2,000"),
+        "{counted}"
+    );
+    agent.stop();
+
+    let verify = || {
+        let printed = output(tidings().args(["verify", "--data-dir"]).arg(folder.path()));
+        assert!(printed.status.success(), "{}", describe(&printed));
+        String::from_utf8(printed.stdout).unwrap()
+    };
+    assert!(!verify().contains(".index"));
+    let path = folder.path().join("index/00000000000000000001.index");
+    let file = fs::File::options().write(true).open(path).unwrap();
+    file.write_all_at(b"damage", 2).unwrap();
+    let noted = verify();
+    assert!(
+        noted.contains("1.index at byte 0: this index is unusable"),
+        "{noted}"
+    );
+
+    let agent = Agent::start(folder.path());
+    eventually("the damage to be noticed", || {
+        assert_eq!(agent.ok(&["count", "--by", "type"]), counted);
+        (index_status(&agent)["DamagedFiles"] == 1).then_some(())
+    });
+    wait_for_index(&agent, 1);
+    agent.stop();
+    assert!(!verify().contains(".index"));
+}

@@ -65,6 +65,36 @@ fn file(dir: &Path, first: u64, suffix: &str) -> std::path::PathBuf {
     dir.join(format!("{first:020}.{suffix}"))
 }
 
+#[test]
+fn listed_frames_are_read_in_both_directions_up_to_the_end_of_their_segment() {
+    let dir = tempfile::tempdir().unwrap();
+    let all = lines(&three_segments(dir.path()));
+    let all: Vec<&[u8]> = all.split_inclusive(|byte| *byte == b'\n').collect();
+    let reader = open(dir.path()).reader();
+    for (listed, bytes_max, expected) in [
+        (&[2, 3, 6, 7][..], usize::MAX, &[2, 3, 6][..]),
+        (&[18, 9, 7, 6], usize::MAX, &[7, 9, 18]),
+        (&[30, 20, 19], 1, &[30]),
+        (&[19, 30, 31], usize::MAX, &[19, 30]),
+        (&[31], usize::MAX, &[]),
+    ] {
+        let listed: Vec<Index> = listed.iter().copied().map(Index).collect();
+        let (bytes, count) = reader.read_stored(&listed, bytes_max).unwrap();
+        let wanted: Vec<&[u8]> = expected.iter().map(|index| all[index - 1]).collect();
+        assert_eq!(
+            (&bytes[..], count),
+            (&wanted.concat()[..], wanted.len()),
+            "{listed:?}"
+        );
+    }
+    let segments = reader.segments();
+    let ends: Vec<_> = segments
+        .iter()
+        .map(|it| (it.end.get(), it.is_sealed))
+        .collect();
+    assert_eq!(ends, [(7, true), (19, true), (31, false)]);
+}
+
 /// Ten batches of three frames. Segments 1–6 and 7–18 are sealed, 19–30 is active.
 fn three_segments(dir: &Path) -> Vec<Arc<FrameBatch>> {
     let mut frames = Frames::new();

@@ -10,7 +10,7 @@ use super::column::Column;
 use super::dictionary::{BLOCK_EVENTS, DictionaryWriter, TokenCollector};
 use super::ids::IdWriter;
 use super::keys;
-use super::part::{BySection, PartHeader, Section};
+use super::part::{BySection, PartHeader, Section, version_of};
 use super::shapes::{Shape, Shapes, Topic};
 use super::tokens::for_each_token;
 
@@ -84,7 +84,7 @@ impl<'a> PartBuilder<'a> {
                 bytes: 0,
                 micros: (i64::MAX, i64::MIN),
                 is_readable: true,
-                rules: rules.id(),
+                rules: version_of(rules),
             },
             shapes: Shapes::default(),
             shape_numbers: Numbers::default(),

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use tidings_event::Index;
+use tidings_event::{Index, Rules};
 
 /// The sections of a part. Their order is part of the file format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -42,7 +42,7 @@ pub(super) struct PartHeader {
     pub(super) micros: (i64, i64),
     /// Whether its lines can be sent as they are stored: see `make_readable`.
     pub(super) is_readable: bool,
-    /// Identifies the rules that gave severities, nodes and sentences.
+    /// The [`version_of`] the rules that gave severities, nodes and sentences.
     pub(super) rules: u64,
 }
 
@@ -112,6 +112,11 @@ impl Part {
             Storage::File(_, sections) => sections.iter().flatten().map(|it| it.bytes as u64).sum(),
         }
     }
+}
+
+/// A number that changes with any rule: a registered one, or a built-in one after an upgrade.
+pub(super) fn version_of(rules: &Rules) -> u64 {
+    rules.id() ^ rules.fingerprint("", "")
 }
 
 impl Parts {

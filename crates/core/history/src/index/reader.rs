@@ -14,7 +14,7 @@ use tracing::warn;
 use super::cache::SectionCache;
 use super::column::{Column, FrameColumn};
 use super::file::{FileError, read_extent};
-use super::part::{Part, Section, Storage, Unusable};
+use super::part::{Part, Section, Storage, Unusable, version_of};
 use super::shapes::Shapes;
 
 /// How many times larger decoded lists of short texts are than their sections.
@@ -41,13 +41,13 @@ impl PartReader<'_> {
     /// Whether its severities, nodes and sentences are those that these rules give.
     pub(crate) fn has_rules(&self, rules: &Rules) -> Result<bool, Unusable> {
         let agreeing = &self.part.agreeing_rules;
-        if agreeing.load(Ordering::Relaxed) == rules.id() {
+        if agreeing.load(Ordering::Relaxed) == version_of(rules) {
             return Ok(true);
         }
         let agree = (self.shapes()?.shapes.iter())
             .all(|shape| shape.fingerprint == rules.fingerprint(&shape.topic, &shape.r#type));
         if agree {
-            agreeing.store(rules.id(), Ordering::Relaxed);
+            agreeing.store(version_of(rules), Ordering::Relaxed);
         }
         Ok(agree)
     }

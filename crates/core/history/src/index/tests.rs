@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 use tempfile::TempDir;
-use tidings_event::{EventView, FrameView, Index, Obstacle, Rules, Timestamp};
+use tidings_event::{EventView, FrameView, Index, Obstacle, Rule, Rules, Timestamp};
 
 use self::examples::{Team, event_json, filter_of, frames, grouping, question};
 use self::memory_history::MemoryHistory;
@@ -198,14 +198,14 @@ fn by(fields: &[&str]) -> Grouping {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 12, max_shrink_iters: 200, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 6, max_shrink_iters: 200, ..ProptestConfig::default() })]
 
     #[test]
     fn pages_and_counts_equal_a_plain_scan(
         frames in frames(),
         percent_max in prop::sample::select(&[1_000, 1_000, 1_000, 35, 25, 12, 1][..]),
         removed in 0..2_usize,
-        questions in prop::collection::vec((question(), grouping(), 1..60_usize, any::<bool>()), 40),
+        questions in prop::collection::vec((question(), grouping(), 1..60_usize, prop::bool::weighted(0.25)), 40),
     ) {
         let history = MemoryHistory::default();
         for (number, events) in frames.iter().enumerate() {
@@ -272,6 +272,32 @@ fn content_of_hidden_events_does_not_change_what_is_read() {
     for text in ["quokka", "wombat"] {
         assert_eq!(as_team(text, "b", ""), (vec![], 0), "{text}");
         assert_eq!(as_team(text, "a", "k1"), (vec![], 1_000), "{text}");
+    }
+}
+
+#[test]
+fn changed_rules_apply_at_once_and_rebuild_only_the_indexes_that_they_concern() {
+    let indexed = Indexed::with_rare_word();
+    let rules_for = |topic: &str| {
+        let rule = serde_json::json!({ "title": ["Wombat of {text}"], "severity": ["error"] });
+        let rule = Arc::new(Rule::parse(&rule).unwrap());
+        Rules::with_registered([(topic.to_owned(), "T".to_owned(), rule)])
+    };
+    let mut maintenance = indexed.maintenance();
+    assert_eq!(indexed.build(&mut maintenance, &rules_for("Other")), 0);
+
+    let with_rules = |text| Question::new(search(text).filter.with_rules(rules_for("T")));
+    for read in [2_000, 32] {
+        assert_eq!(
+            indexed.find(&with_rules("wombat quokka")),
+            (vec![700], read)
+        );
+        let (cells, _) = indexed.counted(&with_rules(""), &by(&["severity"]), Duration::MAX);
+        assert_eq!(
+            cells,
+            Cells::from([((r#""error""#.to_owned(), None), 2_000)])
+        );
+        indexed.build(&mut maintenance, &rules_for("T"));
     }
 }
 

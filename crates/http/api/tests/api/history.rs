@@ -1,8 +1,11 @@
-//! `/v1/history`, `/v1/history/rates` and the web page.
+//! `/v1/history`, its counts and rates, and the web page.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::support::Server;
+use crate::support::{Connection, Server};
 
 /// A time on the day of the test events.
 fn second(second: u64) -> String {
@@ -226,6 +229,27 @@ async fn count_past_its_time_is_partial_and_has_all_groups() {
         .json();
     let groups = json!([{ "Values": ["Often"], "Count": 44 }, { "Values": ["Rare"], "Count": 5 }]);
     assert_eq!((&rest["More"], &rest["Groups"]), (&json!(false), &groups));
+}
+
+#[tokio::test]
+async fn question_stops_when_its_client_leaves() {
+    let server = recorded(1_000).await;
+    let history = server.timeline.history();
+    history.is_slow.store(true, Ordering::SeqCst);
+    let reads = || history.slow_reads.load(Ordering::SeqCst);
+    let mut connection = Connection::connect(server.addr).await;
+    connection
+        .send_head("GET", "/v1/history/count?timeout=5m", &[], None)
+        .await;
+    while reads() == 0 {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    drop(connection);
+    let mut before = 0;
+    while std::mem::replace(&mut before, reads()) != before {
+        tokio::time::sleep(Duration::from_millis(300)).await;
+    }
+    assert!(reads() < 500, "{}", reads());
 }
 
 #[tokio::test]

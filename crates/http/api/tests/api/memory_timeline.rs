@@ -24,6 +24,9 @@ pub struct MemoryHistory {
     lines: Mutex<(u64, Vec<Bytes>)>,
     /// Makes each read fail.
     pub damaged: AtomicBool,
+    /// Makes each read take 10 ms and return one line.
+    pub is_slow: AtomicBool,
+    pub slow_reads: AtomicUsize,
 }
 
 impl MemoryHistory {
@@ -64,6 +67,12 @@ impl HistoryReader for MemoryHistory {
                 offset: 0,
                 index: from,
             });
+        }
+        let mut bytes_max = bytes_max;
+        if self.is_slow.load(Ordering::SeqCst) {
+            self.slow_reads.fetch_add(1, Ordering::SeqCst);
+            std::thread::sleep(Duration::from_millis(10));
+            bytes_max = 1;
         }
         let lines = self.lines.lock().unwrap();
         let oldest = Index(lines.0 + 1);
