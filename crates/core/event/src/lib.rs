@@ -23,6 +23,7 @@ mod expression;
 mod filter;
 mod frame_view;
 mod group_field;
+mod id_mark;
 mod index;
 mod json_cursor;
 mod json_text;
@@ -50,6 +51,7 @@ pub use expression::{
 pub use filter::{Filter, Selected, Visibility};
 pub use frame_view::{EventView, FrameError, FrameView};
 pub use group_field::{GroupField, GroupFieldError};
+pub use id_mark::IdMark;
 pub use index::Index;
 pub use json_text::{push_json_string, push_minified};
 pub use limits::Limits;

@@ -22,7 +22,7 @@
 //! the event arrives, so that applying and routing it need not parse the JSON.
 
 use bytes::Bytes;
-use tidings_event::{EventError, Index, Limits, NewEvent, RouteHash};
+use tidings_event::{EventError, IdMark, Index, Limits, NewEvent, RouteHash};
 use ulid::ULID_LEN;
 use xxhash_rust::xxh3::{xxh3_128, xxh3_128_with_seed};
 
@@ -76,7 +76,8 @@ pub struct EncodedCommands {
 pub struct EntryChange<'a> {
     /// Change the entry only if its ModifyIndex has this value; 0: only if the entry does not exist.
     pub cas: Option<Index>,
-    /// The event that announces the change. Its topic, namespace and key name the entry.
+    /// The event that announces the change. Its topic, namespace and key name the entry. Leave out its Id: only a
+    /// generated one marks the event as a change in the history ([`IdMark`]).
     pub event: &'a NewEvent<'a>,
 }
 
@@ -231,13 +232,18 @@ impl CommandGroup {
         stamper: &mut Stamper,
         limits: &Limits,
     ) -> Result<(), EventError> {
+        let mark = match (tag, change.cas) {
+            (tag::DELETE_ENTRY, _) => IdMark::Deleted,
+            (_, Some(Index::ZERO)) => IdMark::Created,
+            _ => IdMark::Put,
+        };
         self.command(tag, |bytes| {
             let cas = change.cas.map_or(NO_CAS, Index::get);
             bytes.extend_from_slice(&cas.to_le_bytes());
             push_text(&change.event.topic, bytes);
             push_text(&change.event.namespace, bytes);
             push_text(&change.event.key, bytes);
-            push_event(change.event, stamper, limits, bytes)
+            push_event(change.event, mark, stamper, limits, bytes)
         })
     }
 
@@ -430,7 +436,7 @@ fn push_transaction(
     bytes.extend_from_slice(&(events.len() as u32).to_le_bytes());
     let start = bytes.len();
     for event in events {
-        push_event(event, stamper, limits, bytes)?;
+        push_event(event, IdMark::Published, stamper, limits, bytes)?;
     }
     let size = bytes.len() - start;
     if size > limits.transaction_bytes {
@@ -444,6 +450,7 @@ fn push_transaction(
 
 fn push_event(
     event: &NewEvent<'_>,
+    mark: IdMark,
     stamper: &mut Stamper,
     limits: &Limits,
     bytes: &mut Vec<u8>,
@@ -467,7 +474,7 @@ fn push_event(
     let id = if event.id.is_some() {
         ""
     } else {
-        stamper.next_id(&mut text)
+        stamper.next_marked_id(mark, &mut text)
     };
     let stamp = tidings_event::Stamp {
         time: stamper.time_text(),
@@ -476,10 +483,25 @@ fn push_event(
         source: stamper.source(),
         publisher: stamper.publisher(),
     };
+    let body = bytes.len();
     event.push_body(&stamp, limits, bytes)?;
+    let given_mark = event.id.as_deref().and_then(IdMark::of_id);
+    if given_mark.is_some_and(|given| given != IdMark::Published) {
+        cancel_mark(bytes, body);
+    }
     let length = (bytes.len() - start - 4) as u32;
     bytes[start..start + 4].copy_from_slice(&length.to_le_bytes());
     Ok(())
+}
+
+/// Escapes the `0` at the beginning of the Id in the event body at `body`: see [`IdMark::of`].
+fn cancel_mark(bytes: &mut Vec<u8>, body: usize) {
+    // The texts before the Id cannot contain this, because their quotes are escaped.
+    const NAME: &[u8] = b",\"Id\":\"";
+    if let Some(name) = memchr::memmem::find(&bytes[body..], NAME) {
+        let id = body + name + NAME.len();
+        bytes.splice(id..=id, *b"\\u0030");
+    }
 }
 
 /// A decoded command, borrowed from its batch.

@@ -1,4 +1,4 @@
-use tidings_event::{TimeText, Timestamp};
+use tidings_event::{IdMark, TimeText, Timestamp};
 use ulid::{ULID_LEN, Ulid};
 
 /// Fills in the event fields that publishers left out, time, id, node and source, and names the publisher.
@@ -13,8 +13,8 @@ pub struct Stamper {
 }
 
 impl Stamper {
-    /// Number of random bits in a ULID; the other bits are the time in milliseconds.
-    const RANDOM_BITS: u32 = 80;
+    /// Number of random bits in an id. They follow the time in milliseconds and the mark.
+    const RANDOM_BITS: u32 = 55;
 
     /// Creates a stamper. `seed` must be random and used only once, because ids are counted up from it.
     pub fn new(node: impl Into<String>, source: impl Into<String>, seed: u128) -> Stamper {
@@ -67,10 +67,22 @@ impl Stamper {
         &self.publisher
     }
 
-    /// Generates the next id, a ULID, and writes it to `text`.
+    /// Generates the next id of a published event, a ULID, and writes it to `text`.
     pub fn next_id<'a>(&mut self, text: &'a mut [u8; ULID_LEN]) -> &'a str {
+        self.next_marked_id(IdMark::Published, text)
+    }
+
+    /// Generates the next id, a ULID with this mark, and writes it to `text`.
+    pub(crate) fn next_marked_id<'a>(
+        &mut self,
+        mark: IdMark,
+        text: &'a mut [u8; ULID_LEN],
+    ) -> &'a str {
         let mask = (1_u128 << Stamper::RANDOM_BITS) - 1;
         self.random = self.random.wrapping_add(1) & mask;
-        Ulid::from_parts(self.time.as_unix_millis(), self.random).array_to_str(text)
+        Ulid::from_parts(self.time.as_unix_millis(), self.random)
+            .array_to_str(text);
+        text[IdMark::PLACE].copy_from_slice(mark.text().as_bytes());
+        std::str::from_utf8(text).expect("a ULID is ASCII")
     }
 }

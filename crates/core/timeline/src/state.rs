@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use rpds::RedBlackTreeMapSync;
 use serde::{Deserialize, Serialize};
-use tidings_event::{Index, NamespaceSet, Timestamp, make_readable};
+use tidings_event::{EventView, Index, NamespaceSet, Timestamp, make_readable};
 
 use crate::command::{StateChange, state_changes};
 use crate::item_stream::whole_bytes;
@@ -115,6 +115,26 @@ impl SharedNames {
 }
 
 impl Entry {
+    /// The entry as it was after this event of the history had changed it.
+    pub fn of_event(event: &EventView<'_>, create_index: Index, time: Timestamp) -> Entry {
+        Entry {
+            name: EntryName {
+                topic: event.topic().into(),
+                namespace: event.namespace().into(),
+                key: event.key().into(),
+            },
+            create_index,
+            modify_index: event.index(),
+            time,
+            body: event.body().into(),
+        }
+    }
+
+    /// Size of the latest event.
+    pub fn event_bytes(&self) -> usize {
+        self.body.len()
+    }
+
     /// Memory of the entry.
     pub(crate) fn bytes(&self) -> u64 {
         entry_bytes(self.name.len(), self.body.len())

@@ -7,7 +7,7 @@ use serde::Deserializer;
 use serde::de::{Deserialize, MapAccess, Visitor};
 use serde_json::value::RawValue;
 use thiserror::Error;
-use tidings_event::OwnedNewEvent;
+use tidings_event::{IdMark, OwnedNewEvent};
 use ulid::Ulid;
 
 /// A transaction as one line of JSON. Its events become one frame.
@@ -147,8 +147,11 @@ impl TryFrom<OwnedNewEvent> for Transaction {
     }
 }
 
+/// A ULID whose mark tells that the event does not change the state.
 fn fresh_id() -> String {
-    Ulid::generate().to_string()
+    let mut id = Ulid::generate().to_string();
+    id.replace_range(IdMark::PLACE, IdMark::Published.text());
+    id
 }
 
 /// The members of a JSON object, in order and with unparsed values.
