@@ -37,6 +37,9 @@ const BLOCKING_QUERY_EXTRA: Duration = Duration::from_secs(11 * 60);
 /// Additional timeout of a change of the servers, and of the test of a webhook, whose receiver may take ten minutes.
 const SLOW_CHANGE_EXTRA: Duration = Duration::from_secs(11 * 60);
 
+/// Additional timeout of a question about the past: the longest `timeout` that a server accepts.
+const QUESTION_EXTRA: Duration = Duration::from_secs(5 * 60);
+
 /// How long [`Relay::first_published`] waits for the spool, and how often it checks.
 const FIRST_PUBLISHED_WAIT_MAX: Duration = Duration::from_secs(10);
 const FIRST_PUBLISHED_POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -177,6 +180,11 @@ impl Relay {
         let path = request.target.split('?').next().unwrap_or_default();
         let is_slow_change = path.starts_with("/v1/servers/")
             || (path.starts_with("/v1/webhooks/") && path.ends_with("/test") && !is_read);
+        let is_question = matches!(
+            path,
+            "/v1/history" | "/v1/history/count" | "/v1/history/diff"
+        ) || (request.target.split(['?', '&']))
+            .any(|pair| pair.starts_with("at="));
         let request = PassedRequest {
             method: request.method,
             target: request.target,
@@ -185,6 +193,7 @@ impl Relay {
             extra: match is_blocking {
                 true => BLOCKING_QUERY_EXTRA,
                 false if is_slow_change => SLOW_CHANGE_EXTRA,
+                false if is_question => QUESTION_EXTRA,
                 false => Duration::ZERO,
             },
         };

@@ -195,3 +195,54 @@ async fn silent_agent_causes_a_timeout() {
         "{error}"
     );
 }
+
+#[tokio::test]
+async fn earlier_state_is_read_with_its_unknown_entries() {
+    let absent = r#"{"Error":{"Code":"no_entry","Message":"no such entry"}}"#;
+    let at = "X-Tidings-At: 7\r\n";
+    let partial = format!(
+        "{at}X-Nomad-NextToken: t\r\nX-Tidings-Unknown: 3\r\nX-Tidings-Unknown-Keys: ops/a%2Cb,/c\r\n"
+    );
+    let agent = ScriptedAgent::start(vec![
+        respond(json("200 OK", at, &entry("a"))),
+        respond(json("404 Not Found", at, absent)),
+        respond(json("200 OK", &partial, &format!("[{}]", entry("a")))),
+        respond(json("200 OK", at, "[]")),
+    ])
+    .await;
+    let get = || agent.client.state_get_at("Job", "a", None, Index(7));
+    assert_eq!(get().await.unwrap().unwrap().key, "a");
+    assert!(get().await.unwrap().is_none());
+    let pages = (agent.client).state_list_at("Job", ListRequest::default(), Index(7));
+    let mut pages = pages.partial();
+    let page = pages.next().await.unwrap().unwrap();
+    assert_eq!((page.entries.len(), page.at, page.unknown), (1, Index(7), 3));
+    let names = [("ops", "a,b"), ("", "c")].map(|(it, key)| (it.to_owned(), key.to_owned()));
+    assert_eq!(page.unknown_names, names);
+    assert!(pages.next().await.unwrap().unwrap().entries.is_empty());
+    assert!(pages.next().await.is_none());
+    assert!(agent.head(3).contains("at=7&timeout=30000ms&partial=true&next_token=t"));
+}
+
+#[tokio::test]
+async fn agent_that_ignores_the_moment_is_reported() {
+    let error = |code: &str| format!(r#"{{"Error":{{"Code":"{code}","Message":"no"}}}}"#);
+    let agent = ScriptedAgent::start(vec![
+        respond(json("200 OK", "", &entry("a"))),
+        respond(json("404 Not Found", "", &error("no_entry"))),
+        respond(json("200 OK", "", "[]")),
+        respond(json("404 Not Found", "", &error("no_such_path"))),
+    ])
+    .await;
+    let client = &agent.client;
+    let mut pages = client.state_list_at("Job", ListRequest::default(), Index(7));
+    let request = tidings_client::DiffRequest::new("Job", "a");
+    for error in [
+        client.state_get_at("Job", "a", None, Index(7)).await.unwrap_err(),
+        client.state_get_at("Job", "a", None, Index(7)).await.unwrap_err(),
+        pages.next().await.unwrap().unwrap_err(),
+        client.diff(&request).await.unwrap_err(),
+    ] {
+        assert!(matches!(error, tidings_client::ClientError::Unsupported { .. }), "{error}");
+    }
+}
