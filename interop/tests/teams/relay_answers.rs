@@ -50,6 +50,9 @@ fn prepare(server: &Agent, token: &str, path: &str) -> Result<String> {
         let path = path.replace("{topic}", "S").replace(['{', '}'], "");
         format!("{path}?namespace=a&per_page=1")
     };
+    if path == "/v1/history/diff" {
+        return Ok(format!("{path}?namespace=a&topic=S:one"));
+    }
     if path == "/v1/tokens/{accessor}" {
         let created = create_token(server, &json!({ "Policies": ["team"] }))?;
         return Ok(format!("/v1/tokens/{}", created.accessor));

@@ -10,22 +10,31 @@
 //! has [`Searched`], so that the next request can continue. All calls block.
 
 mod count;
+mod diff;
+mod entry_effect;
 mod index;
 mod limit;
 mod lines;
+mod moment;
 mod notice;
 mod page;
 mod past;
 mod position;
 mod question;
 mod rates;
+#[cfg(test)]
+mod replay_tests;
+mod state_at;
 mod walk;
 
 pub use count::{CELLS_MAX, Counts, Group, Grouping, Steps};
+pub use diff::{Change, Comparison, Diff, DiffError, DiffQuestion, ObjectVersion, align};
 pub use index::{IndexConfig, IndexFault, IndexStatus, Indexer, Indexes, verify_indexes};
 pub use limit::Limit;
+pub use moment::{Moment, MomentError};
 pub use page::Page;
 pub use past::Past;
 pub use position::first_frame_at;
 pub use question::{Order, Question, Searched};
 pub use rates::{EventTimes, RateSpan, RateStep};
+pub use state_at::{EntrySelection, KeySelection, PastEntries, PastEntry, UnknownVersion};

@@ -80,8 +80,7 @@ impl Stamper {
     ) -> &'a str {
         let mask = (1_u128 << Stamper::RANDOM_BITS) - 1;
         self.random = self.random.wrapping_add(1) & mask;
-        Ulid::from_parts(self.time.as_unix_millis(), self.random)
-            .array_to_str(text);
+        Ulid::from_parts(self.time.as_unix_millis(), self.random).array_to_str(text);
         text[IdMark::PLACE].copy_from_slice(mark.text().as_bytes());
         std::str::from_utf8(text).expect("a ULID is ASCII")
     }

@@ -24,6 +24,7 @@ use crate::history::QuestionSlots;
 use crate::jwt_callers::JwtCallers;
 use crate::limits_by_address::LimitsByAddress;
 use crate::metrics::Metrics;
+use crate::past_lists::PastLists;
 use crate::payload_validation::payload_validators;
 use crate::permits::Permits;
 use crate::pool::Pool;
@@ -146,6 +147,7 @@ pub(crate) struct App {
     pub(crate) shutdown: ShutdownSignal,
     pub(crate) started: Instant,
     pub(crate) permits: Permits,
+    pub(crate) past_lists: Arc<PastLists>,
     /// The Serf pool, unless the agent belongs to none.
     pub(crate) pool: Option<Arc<dyn Pool>>,
     pub(crate) status_sources: Vec<Arc<dyn StatusSource>>,
@@ -178,6 +180,7 @@ impl App {
             shutdown: ShutdownSignal::default(),
             started: shared.started,
             permits: Permits::new(),
+            past_lists: Arc::default(),
             pool: shared.pool.clone(),
             status_sources: shared.status_sources.clone(),
             event_times: Arc::default(),

@@ -10,6 +10,7 @@ mod common;
 mod events;
 mod gluster;
 mod history;
+mod moments;
 mod nomad;
 mod operation;
 mod pool;
@@ -46,6 +47,7 @@ fn describe() -> Value {
         "paths": merged([
             events::paths(),
             history::paths(),
+            moments::paths(),
             state::paths(),
             nomad::paths(),
             pool::paths(),
@@ -67,6 +69,7 @@ fn describe() -> Value {
                 operation::schemas(),
                 events::schemas(),
                 history::schemas(),
+                moments::schemas(),
                 state::schemas(),
                 pool::schemas(),
                 gluster::schemas(),

@@ -11,7 +11,7 @@ use crate::auth::Action;
 use crate::{
     applications, catalog, digests, gluster_rest, gluster_settings, history, history_chain,
     issuers, metrics_route, nomad_api, policies, publish, reporters, servers, snapshot, state,
-    state_topics, status, stream, tokens, user_events, webhooks,
+    state_at, state_topics, status, stream, tokens, user_events, webhooks,
 };
 
 /// The only path whose errors have Nomad's format.
@@ -89,13 +89,13 @@ pub(crate) fn table() -> Vec<Route> {
             get(state_topics::list)
         }),
         route(Method::GET, "/v1/state/{topic}", Action::ReadState, || {
-            get(state::list)
+            get(state_at::list)
         }),
         route(
             Method::GET,
             "/v1/state/{topic}/{*key}",
             Action::ReadState,
-            || get(state::get),
+            || get(state_at::get),
         ),
         route(
             Method::PUT,
@@ -328,6 +328,9 @@ pub(crate) fn table() -> Vec<Route> {
         }),
         route(Method::GET, "/v1/history/count", Action::ReadEvents, || {
             get(history::count)
+        }),
+        route(Method::GET, "/v1/history/diff", Action::ReadEvents, || {
+            get(history::diff)
         }),
         route(Method::GET, "/v1/history/rates", Action::ReadEvents, || {
             get(history::rates)

@@ -70,13 +70,14 @@ pub(crate) async fn delete(
     change(&app, &caller, &topic, &key, query, Change::Delete).await
 }
 
+#[derive(Clone, Copy)]
 enum Change<'a> {
     Put(&'a RawValue),
     Delete,
 }
 
 async fn change(
-    app: &App,
+    app: &ServerApp,
     caller: &Caller,
     topic: &str,
     key: &str,
@@ -112,7 +113,7 @@ async fn change(
         payload: Cow::Borrowed(payload),
     };
     caller.check_write(&event)?;
-    let group = {
+    let commands = |cas| -> Result<CommandGroup, ApiError> {
         let mut group = CommandGroup::new();
         let entry = EntryChange { cas, event: &event };
         let (stamper, limits) = (&mut app.stamper_for(caller), &app.config.limits);
@@ -124,9 +125,17 @@ async fn change(
             app.metrics.publish_rejected.increment();
             ApiError::from(error)
         })?;
-        group
+        Ok(group)
     };
-    let index = match propose(app, group).await?.pop() {
+    // Only a conditional put is marked as the creation of its entry, which proves later that there was none before.
+    let is_new = matches!((change, cas), (Change::Put(_), None))
+        && (app.state().entry(topic, &event.namespace, key)).is_none();
+    let first_cas = if is_new { Some(Index::ZERO) } else { cas };
+    let mut result = propose(app, commands(first_cas)?).await?.pop();
+    if is_new && matches!(result, Some(CommandResult::Applied(Outcome::Rejected(_)))) {
+        result = propose(app, commands(None)?).await?.pop();
+    }
+    let index = match result {
         Some(CommandResult::Applied(Outcome::Stored { index } | Outcome::Deleted { index })) => {
             index
         }
@@ -152,14 +161,8 @@ pub(crate) async fn get(
     RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {
     let query = QueryParameters::parse(query.as_deref());
-    let given = query.get("namespace");
+    let given = entry_namespace(&query)?;
     let namespace = given.unwrap_or(DEFAULT_NAMESPACE);
-    if namespace == "*" {
-        return Err(ApiError::bad_request(
-            "namespace_invalid",
-            "an entry is in one namespace: use its name instead of *",
-        ));
-    }
     caller.check_read([topic.as_str()], Some(namespace))?;
     let grants = caller.grants();
     let is_visible = |entry: &&Arc<Entry>| {
@@ -227,19 +230,7 @@ pub(crate) async fn list(
     let query = QueryParameters::parse(query.as_deref());
     let blocking = BlockingQuery::parse(&app, &query)?;
     let freshness = Freshness::parse(&query)?;
-    let per_page = match query.get("per_page") {
-        None => None,
-        Some(text) => Some(text.parse::<i32>().map_err(|_| {
-            ApiError::bad_request(
-                "per_page_invalid",
-                "Expect a number for `per_page` query string parameter",
-            )
-        })?),
-    };
-    let most = app.config.state.page_entries_max.max(1);
-    let per_page = per_page
-        .and_then(|count| usize::try_from(count).ok())
-        .filter(|count| *count > 0);
+    let entries_max = parse_per_page(&app, &query)?;
     let from = match query.get("next_token") {
         None => EntryName {
             topic: topic.as_str().into(),
@@ -258,15 +249,9 @@ pub(crate) async fn list(
         grants: Arc::clone(caller.grants()),
         from,
         names,
-        filter: Filter::new(
-            TopicSet::everything(),
-            NamespaceSet::All,
-            compile_filter(&query).await?,
-        )
-        .at_least(parse_severity(&query)?)
-        .with_rules(app.rules()),
+        filter: parse_content_filter(&app, &query).await?,
         with_summaries: wants_summaries(&query)?,
-        entries_max: per_page.unwrap_or(most).min(most),
+        entries_max,
         bytes_max: app.config.state.page_bytes_max,
         scan_max: app.config.state.scan_entries_max.max(1),
     };
@@ -299,6 +284,52 @@ pub(crate) async fn list(
         headers.insert("x-nomad-nexttoken", next);
     }
     Ok(response)
+}
+
+/// The namespace of a single entry, if the request names one.
+pub(crate) fn entry_namespace<'a>(
+    query: &'a QueryParameters<'_>,
+) -> Result<Option<&'a str>, ApiError> {
+    match query.get("namespace") {
+        Some("*") => Err(ApiError::bad_request(
+            "namespace_invalid",
+            "an entry is in one namespace: use its name instead of *",
+        )),
+        given => Ok(given),
+    }
+}
+
+/// Selects entries by the content of the event that changed them last.
+pub(crate) async fn parse_content_filter(
+    app: &App,
+    query: &QueryParameters<'_>,
+) -> Result<Filter, ApiError> {
+    let filter = Filter::new(
+        TopicSet::everything(),
+        NamespaceSet::All,
+        compile_filter(query).await?,
+    );
+    Ok(filter
+        .at_least(parse_severity(query)?)
+        .with_rules(app.rules()))
+}
+
+/// The number of entries in a full page.
+pub(crate) fn parse_per_page(app: &App, query: &QueryParameters<'_>) -> Result<usize, ApiError> {
+    let per_page = match query.get("per_page") {
+        None => None,
+        Some(text) => Some(text.parse::<i32>().map_err(|_| {
+            ApiError::bad_request(
+                "per_page_invalid",
+                "Expect a number for `per_page` query string parameter",
+            )
+        })?),
+    };
+    let most = app.config.state.page_entries_max.max(1);
+    let per_page = per_page
+        .and_then(|count| usize::try_from(count).ok())
+        .filter(|count| *count > 0);
+    Ok(per_page.unwrap_or(most).min(most))
 }
 
 /// The index with which the caller can wait for the next change of a topic. That of the topic's last change could belong
@@ -425,13 +456,13 @@ impl NameFilter {
     }
 }
 
-fn matches(filter: &Filter, line: &[u8]) -> Result<bool, ApiError> {
+pub(crate) fn matches(filter: &Filter, line: &[u8]) -> Result<bool, ApiError> {
     let frame = FrameView::parse(line).map_err(|_| malformed_entry())?;
     Ok(frame.events().iter().any(|event| filter.matches(event)))
 }
 
 /// Appends an entry as a JSON object; with `rules`, it has the summary of the event that changed it last.
-fn push_entry(
+pub(crate) fn push_entry(
     out: &mut BytesMut,
     entry: &Entry,
     line: &[u8],
@@ -471,7 +502,7 @@ fn malformed_entry() -> ApiError {
 }
 
 /// Encodes the start of the next page. Clients treat the token as opaque.
-fn next_token(name: &EntryName) -> String {
+pub(crate) fn next_token(name: &EntryName) -> String {
     format!(
         "{}.{}",
         utf8_percent_encode(&name.namespace, NON_ALPHANUMERIC),
@@ -479,7 +510,7 @@ fn next_token(name: &EntryName) -> String {
     )
 }
 
-fn parse_token(topic: &str, token: &str) -> Result<EntryName, ApiError> {
+pub(crate) fn parse_token(topic: &str, token: &str) -> Result<EntryName, ApiError> {
     let invalid = || {
         ApiError::bad_request(
             "next_token_invalid",

@@ -13,6 +13,7 @@ use crate::app::ServerApp;
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::freshness::{read_state, with_index_headers};
+use crate::query_parameters::QueryParameters;
 use crate::response::{json_response, set_no_store};
 
 /// A topic that has entries.
@@ -28,6 +29,15 @@ pub(crate) async fn list(
     caller: Caller,
     RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {
+    if QueryParameters::parse(query.as_deref())
+        .first("at")
+        .is_some()
+    {
+        return Err(ApiError::bad_request(
+            "moment_invalid",
+            "an earlier state is listed for one topic at a time: name the topic in the path",
+        ));
+    }
     let view = read_state(&app, query.as_deref()).await?;
     let (counted, grants) = (Arc::clone(&view), Arc::clone(caller.grants()));
     // A million entries take some ten milliseconds, which would delay other requests.

@@ -11,6 +11,7 @@
 //! searched part, so that the client can continue from there.
 
 mod count;
+mod diff;
 mod page;
 mod parameters;
 mod questions;
@@ -18,6 +19,7 @@ mod rates;
 mod searched;
 
 pub(crate) use count::count;
+pub(crate) use diff::diff;
 pub(crate) use page::page;
 pub(crate) use parameters::parse_timeout;
 pub(crate) use questions::{QuestionSlots, ask};

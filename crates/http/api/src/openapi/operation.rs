@@ -11,10 +11,11 @@ pub(super) fn schemas() -> Value {
                 "properties": {
                     "Code": { "type": "string", "description": "For programs; does not change between versions." },
                     "Message": { "type": "string", "description": "What is wrong, and how to correct it." },
-                    "Oldest": { "type": "integer", "description": "With index_gone: the oldest retained frame." },
+                    "Oldest": { "type": "integer", "description": "With index_gone and history_too_short: the oldest retained frame." },
                     "ModifyIndex": { "type": "integer", "description": "With cas_mismatch: the entry's ModifyIndex." },
-                    "Index": { "type": "integer", "description": "With partly_duplicate: the frame of the events that were published before." },
+                    "Index": { "type": "integer", "description": "With partly_duplicate: the frame of the events that were published before. With history_ambiguous: the event in question." },
                     "Newest": { "type": "integer", "description": "With index_ahead: the newest frame." },
+                    "Namespaces": { "type": "array", "items": { "type": "string" }, "description": "With no_object: other namespaces that have the object." },
                     "Expected": { "type": "integer", "description": "With sender_gap: the number of the next transaction." },
                 } } } },
     })

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::moments::{list_with_at, with_at};
 use super::operation::{
     freshness_parameters, json_response, json_response_of, operation, path_parameter,
     query_parameter, reference, search_parameter, severity_parameter, summary_parameter,
@@ -24,9 +25,9 @@ const NO_ROOM: (&str, &str) = (
 pub(super) fn paths() -> Value {
     json!({
         "/v1/state": { "get": list_topics() },
-        "/v1/state/{topic}": { "get": list_entries() },
+        "/v1/state/{topic}": { "get": list_with_at(list_entries()) },
         "/v1/state/{topic}/{key}": {
-            "get": get_entry(),
+            "get": with_at(get_entry()),
             "put": put_entry(),
             "delete": delete_entry(),
         },

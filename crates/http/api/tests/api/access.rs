@@ -179,6 +179,7 @@ const ROUTES: &[(&str, &str, Needs)] = &[
     ("put", "/v1/gluster/settings", Right("Servers", "write")),
     ("get", "/v1/history", Events("read")),
     ("get", "/v1/history/count", Events("read")),
+    ("get", "/v1/history/diff", Events("read")),
     ("get", "/v1/history/rates", Events("read")),
     ("get", "/v1/history/head", Right("Servers", "read")),
     ("post", "/v1/history/head", Right("Servers", "write")),

@@ -16,6 +16,7 @@ mod history_chain;
 mod issuers;
 mod limits;
 mod memory_timeline;
+mod moments;
 mod nomad_api;
 mod proxies;
 mod publish;

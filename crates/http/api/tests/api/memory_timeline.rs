@@ -119,6 +119,8 @@ struct Inner {
     not_ready: Mutex<Option<String>>,
     /// Number of events that other servers have acknowledged and this one lacks.
     missing: AtomicU64,
+    /// Makes the state look empty.
+    hides_entries: AtomicBool,
     /// Makes read barriers fail.
     isolated: AtomicBool,
     /// Time since the last contact with the leader; `None` without a leader.
@@ -155,6 +157,7 @@ impl MemoryTimeline {
                 groups: AtomicUsize::new(0),
                 not_ready: Mutex::new(None),
                 missing: AtomicU64::new(0),
+                hides_entries: AtomicBool::new(false),
                 isolated: AtomicBool::new(false),
                 leader_silence: Mutex::new(Some(Duration::ZERO)),
                 barriers: AtomicUsize::new(0),
@@ -185,6 +188,11 @@ impl MemoryTimeline {
     /// Lets this server lack events that others have. It receives them at the next read barrier.
     pub fn set_missing(&self, events: u64) {
         self.inner.missing.store(events, Ordering::SeqCst);
+    }
+
+    /// Sets whether the state looks empty, as on a server that is far behind.
+    pub fn hide_entries(&self, hides: bool) {
+        self.inner.hides_entries.store(hides, Ordering::SeqCst);
     }
 
     /// Sets whether this server is cut off from the others.
@@ -348,6 +356,9 @@ impl Timeline for MemoryTimeline {
     }
 
     fn state(&self) -> Arc<StateView> {
+        if self.inner.hides_entries.load(Ordering::SeqCst) {
+            return StateMachine::new(Settings::default()).view();
+        }
         Arc::clone(&self.inner.machine.lock().unwrap().1)
     }
 

@@ -1,0 +1,292 @@
+//! What changed in an object: the differences between two of its versions.
+//!
+//! The versions of an object are the events with its topic, namespace and key, whether they changed the state or were
+//! only published.
+
+mod align;
+mod comparison;
+mod volatile;
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use serde::Serialize;
+use thiserror::Error;
+use tidings_access::{Grants, Permission};
+use tidings_event::{
+    EventView, Filter, FrameView, Index, NamespaceSet, Timestamp, TopicSet, make_readable,
+};
+use tidings_timeline::StateView;
+
+use crate::entry_effect::Effect;
+use crate::moment::{Moment, MomentError, scan_completely, visible_events};
+use crate::{Limit, Past};
+pub use align::align;
+pub use comparison::{Change, Comparison};
+
+/// Number of other namespaces that an error names.
+const NAMESPACES_MAX: usize = 10;
+
+/// Asks for the differences between two versions of an object.
+#[derive(Clone, Debug)]
+pub struct DiffQuestion {
+    /// The object's topic.
+    pub topic: String,
+    /// The object's namespace. An object without one is found in every namespace.
+    pub namespace: String,
+    /// The object's key.
+    pub key: String,
+    /// When the old version was current. `None` selects the last two consecutive versions that differ.
+    pub from: Option<Moment>,
+    /// When the new version was current; `None` is now.
+    pub to: Option<Moment>,
+    /// Whether fields that change by themselves are shown.
+    pub all: bool,
+    /// What the caller may see.
+    pub grants: Arc<Grants>,
+}
+
+/// The differences between two versions of an object.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Diff {
+    /// The object's topic.
+    pub topic: String,
+    /// The object's namespace.
+    pub namespace: String,
+    /// The object's key.
+    pub key: String,
+    /// The old version; `None` if there is none.
+    pub from: Option<ObjectVersion>,
+    /// The new version.
+    pub to: ObjectVersion,
+    /// What differs.
+    #[serde(flatten)]
+    pub comparison: Comparison,
+}
+
+/// An event of an object.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct ObjectVersion {
+    /// The event's index.
+    pub index: Index,
+    /// The event's time.
+    pub time: Timestamp,
+    /// The event's type.
+    #[serde(rename = "Type")]
+    pub r#type: String,
+    /// Whether the event deleted the object, which then has no fields.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub deleted: bool,
+    #[serde(skip)]
+    payload: String,
+}
+
+/// Why there is nothing to compare.
+#[derive(Clone, Debug, Error)]
+pub enum DiffError {
+    /// Neither the history nor the state has the object.
+    #[error("there is no such object")]
+    NoObject {
+        /// Other namespaces that have an object with this topic and key.
+        namespaces: Vec<String>,
+        /// Whether events of the topic have the key among their filter keys.
+        is_filter_key: bool,
+    },
+    /// The object's first version is later than `to`.
+    #[error("the object did not exist yet")]
+    NotYet,
+    /// A moment is beyond the history, or the search failed.
+    #[error(transparent)]
+    Moment(#[from] MomentError),
+}
+
+impl ObjectVersion {
+    fn of(event: &EventView<'_>) -> ObjectVersion {
+        let deleted = Effect::of(event) == Some(Effect::Deleted);
+        let payload = if deleted { "null" } else { event.payload() };
+        let readable = make_readable(payload.as_bytes()).and_then(|it| String::from_utf8(it).ok());
+        ObjectVersion {
+            index: event.index(),
+            time: event.time(),
+            r#type: event.type_().into_owned(),
+            deleted,
+            payload: readable.unwrap_or_else(|| payload.to_owned()),
+        }
+    }
+}
+
+/// The search for the versions of one object.
+struct Versions<'a> {
+    past: &'a Past,
+    view: &'a StateView,
+    question: &'a DiffQuestion,
+    limit: &'a Limit,
+}
+
+impl Past {
+    /// Compares two versions of an object. Blocks.
+    ///
+    /// # Errors
+    /// The object or one of the versions does not exist, or the limit is reached.
+    pub fn diff(
+        &self,
+        view: &StateView,
+        question: &DiffQuestion,
+        limit: &Limit,
+    ) -> Result<Diff, DiffError> {
+        let versions = Versions {
+            past: self,
+            view,
+            question,
+            limit,
+        };
+        let namespace = versions.find_namespace()?;
+        let until = question.to.unwrap_or(Moment::Index(view.index));
+        let (from, to) = match question.from {
+            None => versions.last_change(&namespace, until)?,
+            Some(since) => {
+                let from = versions.at(&namespace, since)?;
+                (from, versions.at(&namespace, until)?)
+            }
+        };
+        let oldest = self.history().oldest();
+        let is_missing = to.is_none() || (from.is_none() && question.from.is_some());
+        if is_missing && oldest > Index::FIRST {
+            return Err(MomentError::TooShort { oldest }.into());
+        }
+        let to = to.ok_or(DiffError::NotYet)?;
+        let comparison = match (&from, question.from) {
+            (Some(from), _) => Comparison::new(&from.payload, &to.payload, question.all),
+            (None, Some(_)) => Comparison::new("null", &to.payload, question.all),
+            (None, None) => Comparison::default(),
+        };
+        Ok(Diff {
+            topic: question.topic.clone(),
+            namespace,
+            key: question.key.clone(),
+            from,
+            to,
+            comparison,
+        })
+    }
+}
+
+impl Versions<'_> {
+    fn filter(&self, namespace: &str) -> Filter {
+        let name = format!("{}:{}", self.question.topic, self.question.key);
+        let topics = TopicSet::parse([name.as_str()]);
+        visible_events(topics, namespace, &self.question.grants)
+    }
+
+    /// The namespace of the question, or the empty one if the object has none.
+    fn find_namespace(&self) -> Result<String, DiffError> {
+        let DiffQuestion {
+            topic, key, grants, ..
+        } = self.question;
+        let wanted = [self.question.namespace.as_str(), ""];
+        let is_visible = |namespace: &str| grants.permits(Permission::Read, namespace, topic, key);
+        let has_entry = |it: &&str| is_visible(it) && self.view.entry(topic, it, key).is_some();
+        if let Some(namespace) = wanted.into_iter().find(has_entry) {
+            return Ok(namespace.to_owned());
+        }
+        let (mut found, mut others, mut is_filter_key) = (None, BTreeSet::new(), false);
+        let newest = self.view.index;
+        let question = Moment::Index(newest).question(self.filter("*"), newest)?;
+        scan_completely(self.past, &question, self.limit, |event| {
+            let namespace = event.namespace();
+            if event.key() != *key {
+                is_filter_key = true;
+            } else if wanted.contains(&&*namespace) {
+                found = Some(namespace.into_owned());
+                return ControlFlow::Break(());
+            } else if others.len() < NAMESPACES_MAX {
+                others.insert(namespace.into_owned());
+            }
+            ControlFlow::Continue(())
+        })?;
+        found.ok_or_else(|| {
+            let entries = self.view.list(topic, &NamespaceSet::All, key);
+            let entries =
+                entries.filter(|it| *it.name.key == **key && is_visible(&it.name.namespace));
+            others.extend(
+                entries
+                    .map(|it| it.name.namespace.to_string())
+                    .take(NAMESPACES_MAX),
+            );
+            DiffError::NoObject {
+                namespaces: others.into_iter().take(NAMESPACES_MAX).collect(),
+                is_filter_key,
+            }
+        })
+    }
+
+    /// Calls `each` with the versions up to a moment, newest first.
+    fn visit(
+        &self,
+        namespace: &str,
+        until: Moment,
+        mut each: impl FnMut(ObjectVersion) -> ControlFlow<()>,
+    ) -> Result<(), MomentError> {
+        let DiffQuestion { topic, key, .. } = self.question;
+        let question = until.question(self.filter(namespace), self.view.index)?;
+        let oldest = self.past.history().oldest();
+        let is_ended = scan_completely(self.past, &question, self.limit, |event| {
+            match event.key() == *key && event.namespace() == namespace {
+                true => each(ObjectVersion::of(event)),
+                false => ControlFlow::Continue(()),
+            }
+        })?;
+        // The state keeps the last version of an entry when the history has lost it.
+        let entry = self.view.entry(topic, namespace, key);
+        let entry =
+            entry.filter(|it| !is_ended && it.modify_index < oldest.min(question.frames.end));
+        if let Some(line) = entry.map(|entry| entry.line())
+            && let Ok(frame) = FrameView::parse(&line)
+            && let Some(event) = frame.events().first()
+            && event.time() < question.times.end
+        {
+            let _ = each(ObjectVersion::of(event));
+        }
+        Ok(())
+    }
+
+    /// The last version up to a moment.
+    fn at(&self, namespace: &str, moment: Moment) -> Result<Option<ObjectVersion>, MomentError> {
+        let mut found = None;
+        self.visit(namespace, moment, |version| {
+            found = Some(version);
+            ControlFlow::Break(())
+        })?;
+        Ok(found)
+    }
+
+    /// The last two consecutive versions that differ in a shown field. If none do, the last two versions.
+    fn last_change(
+        &self,
+        namespace: &str,
+        until: Moment,
+    ) -> Result<(Option<ObjectVersion>, Option<ObjectVersion>), MomentError> {
+        let mut pair = (None, None);
+        let mut newer: Option<ObjectVersion> = None;
+        self.visit(namespace, until, |older| {
+            match newer.take() {
+                None => pair.1 = Some(older.clone()),
+                Some(newer) => {
+                    let comparison =
+                        Comparison::new(&older.payload, &newer.payload, self.question.all);
+                    if older.deleted != newer.deleted || !comparison.changes.is_empty() {
+                        pair = (Some(older), Some(newer));
+                        return ControlFlow::Break(());
+                    }
+                    pair.0.get_or_insert_with(|| older.clone());
+                }
+            }
+            newer = Some(older);
+            ControlFlow::Continue(())
+        })?;
+        Ok(pair)
+    }
+}
