@@ -1,8 +1,8 @@
 // Splits a search into its terms, to show and highlight them. Only the server decides which events match: see
-// `crates/core/event/src/search.rs`.
+// `crates/core/event/src/search/parser.rs`.
 
-/** Fields that a search term can name, as in `key:web`. */
-const FIELDS = ["topic", "type", "key", "node", "namespace", "source", "subject", "severity"];
+/** Fields that a search term can name, as in `key:web`. The severity has no modifiers. */
+const FIELDS = ["topic", "type", "key", "node", "namespace", "source", "subject", "(?<!:)severity"];
 /** Prefixes that narrow a term, as in `word:OOM`. */
 const MODIFIERS = ["word", "value", "case", "exact"];
 

@@ -120,7 +120,7 @@ describe("search", () => {
   });
 
   test("terms say where and how they must occur", () => {
-    const terms = parseSearch("a word:b -Value:case:c exact:d word:key:e exact:node:f subject:g severity:error word:");
+    const terms = parseSearch("a word:b -Value:case:c exact:d word:key:e exact:node:f subject:g severity:error word:severity:h word:");
     expect(terms.map((term) => `${term.text} ${describeTerm(term)}`)).toEqual([
       "a anywhere",
       "b anywhere, as a whole word",
@@ -130,6 +130,7 @@ describe("search", () => {
       "f as the node",
       "g in the subject",
       "error or a higher severity",
+      "severity:h anywhere, as a whole word",
       "word: anywhere",
     ]);
   });
