@@ -186,7 +186,12 @@ async function publishSampleEvents() {
     ],
     ["Deploy", "DeployStarted", ["web", "api", "search"], (n) => ({ version: n % 40, by: "ada" })],
     ["Allocation", "AllocationStopped", ["web", "mailer"], (n) => ({ id: `21025${n}`, reason: "replaced" })],
-    ["Load", "Sample", ["n1", "n2", "n3"], (n) => ({ cpu: n % 100, memory: (n * 7) % 64 })],
+    [
+      "Load",
+      "Sample",
+      ["n1", "n2", "n3"],
+      (n) => ({ cpu: n % 100, memory: (n * 7) % 64, ...(n % 100 > 80 && { Severity: "warning" }) }),
+    ],
     ["Brick", "BRICK_DISCONNECTED", ["gv1"], (n) => ({ peer: `10.0.0.${n % 9}`, brick: "/data/b1" })],
   ];
   const events = Array.from({ length: 900 }, (_, at) => {

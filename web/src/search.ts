@@ -50,7 +50,7 @@ export function highlightsOf(terms: Term[]): RegExp[] {
   const wanted = terms.filter(({ isExcluded, field }) => !isExcluded && field !== "severity");
   return wanted.map((term) => {
     const text = term.text.replace(/[\\^$.*+?()[\]{}|/]/g, "\\$&");
-    const pattern = has(term, "word") ? `(?<![\\p{L}\\p{N}])${text}(?![\\p{L}\\p{N}])` : text;
+    const pattern = has(term, "word") ? `(?<![\\p{L}\\p{N}_])${text}(?![\\p{L}\\p{N}_])` : text;
     return new RegExp(pattern, has(term, "case") ? "gu" : "giu");
   });
 }

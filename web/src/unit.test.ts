@@ -120,7 +120,9 @@ describe("search", () => {
   });
 
   test("terms say where and how they must occur", () => {
-    const terms = parseSearch("a word:b -Value:case:c exact:d word:key:e exact:node:f subject:g severity:error word:severity:h word:");
+    const terms = parseSearch(
+      "a word:b -Value:case:c exact:d word:key:e exact:node:f subject:g severity:error word:severity:h word:",
+    );
     expect(terms.map((term) => `${term.text} ${describeTerm(term)}`)).toEqual([
       "a anywhere",
       "b anywhere, as a whole word",
@@ -137,7 +139,7 @@ describe("search", () => {
 
   test.each([
     ["oom", ["OOM", "oom", "oom"]],
-    ["word:oom", ["OOM", "oom"]],
+    ["word:oom", ["OOM"]],
     ["exact:OOM", ["OOM"]],
     ["app[0] -oom severity:error", ["app[0]"]],
   ])("%s highlights only its matches", (search, found) => {
