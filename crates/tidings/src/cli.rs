@@ -13,6 +13,7 @@ use crate::completions::CompletionsArgs;
 use crate::config_check::ConfigCheckArgs;
 use crate::connection::Connection;
 use crate::count::CountArgs;
+use crate::diff::DiffArgs;
 use crate::emit::EmitArgs;
 use crate::gluster::GlusterVerb;
 use crate::history::HistoryArgs;
@@ -48,6 +49,7 @@ const VERB_GROUPS: [(&str, &[&str]); 7] = [
             "publish",
             "emit",
             "top",
+            "diff",
             "state",
             "catalog",
             "reporters",
@@ -103,7 +105,9 @@ const VERBS_THAT_IGNORE_CONNECTION: [&str; 5] = [
 ];
 
 /// Verbs for events or entries of one namespace. `webhook` has an option of its own.
-const VERBS_WITH_NAMESPACE: [&str; 6] = ["count", "history", "publish", "state", "stream", "top"];
+const VERBS_WITH_NAMESPACE: [&str; 7] = [
+    "diff", "count", "history", "publish", "state", "stream", "top",
+];
 
 /// One ordered, durable, replayable timeline of everything that happens in a cluster.
 #[derive(Debug, Parser)]
@@ -297,6 +301,16 @@ Examples:
 Keys: q quits, Tab and 1 to 4 switch views, Space pauses, Enter expands an event,
 t and / set a filter.")]
     Top(TopArgs),
+    /// Show what changed in an object
+    #[command(after_help = "\
+Examples:
+  tidings diff Job:web
+  tidings diff Job:web --from yesterday
+  tidings diff Config:limits --from 4711 --to 14:30 --all
+
+The versions of an object are the events with its topic and key. Without --from, this compares
+the last two that differ in a shown field.")]
+    Diff(DiffArgs),
     /// Read and change the state: the latest value of each key
     #[command(
         subcommand,

@@ -19,6 +19,7 @@ mod connection;
 mod count;
 mod deliveries;
 mod description_file;
+mod diff;
 mod emit;
 mod event_file;
 mod event_formatter;
@@ -31,6 +32,7 @@ mod listen;
 mod local_time;
 mod logs;
 mod man;
+mod moment;
 #[cfg(target_os = "linux")]
 mod orphan_reaper;
 mod output;
@@ -108,6 +110,7 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         Verb::Count(args) => block_on(count::run(args, connection.client()?)),
         Verb::Stream(args) => block_on(stream::run(args, connection.client()?)),
         Verb::Top(args) => block_on(top::run(args, connection.client()?)),
+        Verb::Diff(args) => block_on(diff::run(args, connection.client()?)),
         Verb::State(verb) => block_on(state::run(verb, connection.client()?)),
         Verb::Status(args) => block_on(status::run(args, connection.client()?)),
         Verb::Server(verb) => block_on(server::run(verb, || connection.client())),

@@ -44,6 +44,21 @@ impl SearchBar {
     }
 }
 
+/// Waits for a question that reports no progress. If it is long, a terminal shows for how long it has run.
+pub async fn with_spinner<T>(question: impl Future<Output = T>) -> T {
+    let mut question = std::pin::pin!(question);
+    if let Ok(answer) = tokio::time::timeout(QUIET_TIME, &mut question).await {
+        return answer;
+    }
+    let style = ProgressStyle::with_template("searching the history {spinner} {elapsed}");
+    let spinner = ProgressBar::new_spinner()
+        .with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()));
+    spinner.enable_steady_tick(QUIET_TIME / 5);
+    let answer = question.await;
+    spinner.finish_and_clear();
+    answer
+}
+
 impl Drop for SearchBar {
     fn drop(&mut self) {
         self.hide();

@@ -5,16 +5,20 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
-use tidings_client::{Client, Entry, ListRequest, PutOptions, StateTopic};
+use tidings_client::{Client, Entry, ListRequest, Moment, PutOptions, StateTopic};
 use tidings_event::{Index, Summary};
 
-use crate::output::{self, Format, OutputArgs, TerminalStyle, format_number};
+use crate::moment::{SEARCH_TIME_MAX, parse_moment};
+use crate::output::{self, Format, OutputArgs, TerminalStyle, format_number, pluralize};
 use crate::printable::printable;
 use crate::publish::read_payload;
+use crate::search_progress::with_spinner;
 use crate::table::table;
 
 /// Longest part of a payload in a table, in columns.
 const PAYLOAD_COLUMNS_MAX: usize = 120;
+/// Number of keys that the error about an incomplete list names.
+const UNKNOWN_KEYS_MAX: usize = 10;
 
 /// Verbs for the state.
 #[derive(Debug, Subcommand)]
@@ -35,6 +39,7 @@ Examples:
         after_help = "\
 Examples:
   tidings state get Config limits
+  tidings state get Config limits --at 14:30
   tidings state get Config limits --output json | jq .Payload"
     )]
     Get(GetArgs),
@@ -45,6 +50,7 @@ Examples:
 Examples:
   tidings state list
   tidings state list Config
+  tidings state list Config --at yesterday
   tidings state list Config --prefix web/ --output json"
     )]
     List(ListArgs),
@@ -93,6 +99,9 @@ pub struct Change {
 pub struct GetArgs {
     #[command(flatten)]
     pub name: Name,
+    /// Show the entry as it was at this index or time, such as 4711, 14:30, yesterday or 2h
+    #[arg(long, value_name = "INDEX|TIME", value_parser = parse_moment)]
+    pub at: Option<Moment>,
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -107,6 +116,9 @@ pub struct ListArgs {
     /// List only entries that match this CEL expression
     #[arg(long, value_name = "CEL", requires = "topic")]
     pub filter: Option<String>,
+    /// List the entries as they were at this index or time, such as 4711, 14:30, yesterday or 2h
+    #[arg(long, value_name = "INDEX|TIME", requires = "topic", value_parser = parse_moment)]
+    pub at: Option<Moment>,
     /// Number of entries per request
     #[arg(long, value_name = "N", requires = "topic", value_parser = clap::value_parser!(u32).range(1..))]
     pub per_page: Option<u32>,
@@ -155,13 +167,16 @@ pub async fn run(verb: StateVerb, client: Client) -> anyhow::Result<ExitCode> {
                 .with_context(|| format!("cannot put {} {}", name.topic, name.key))?;
             change.print("put", index)?;
         }
-        StateVerb::Get(GetArgs { name, output }) => {
-            let entry = client
-                .state_get(&name.topic, &name.key, None)
-                .await
-                .with_context(|| format!("cannot get {} {}", name.topic, name.key))?;
+        StateVerb::Get(GetArgs { name, at, output }) => {
+            let entry = match at {
+                None => client.state_get(&name.topic, &name.key, None).await,
+                Some(at) => {
+                    with_spinner(client.state_get_at(&name.topic, &name.key, None, at)).await
+                }
+            };
+            let entry = entry.with_context(|| format!("cannot get {} {}", name.topic, name.key))?;
             let Some(entry) = entry else {
-                return Ok(report_missing(&name));
+                return Ok(report_missing(&name, at));
             };
             output::print_response(&entry, output, |entry, _| entry_text(entry))?;
         }
@@ -173,15 +188,20 @@ pub async fn run(verb: StateVerb, client: Client) -> anyhow::Result<ExitCode> {
                 .with_context(|| format!("cannot delete {} {}", name.topic, name.key))?;
             match deleted {
                 Some(index) => change.print("deleted", index)?,
-                None => return Ok(report_missing(&name)),
+                None => return Ok(report_missing(&name, None)),
             }
         }
     }
     Ok(ExitCode::SUCCESS)
 }
 
-fn report_missing(name: &Name) -> ExitCode {
+fn report_missing(name: &Name, at: Option<Moment>) -> ExitCode {
     let (topic, key) = (printable(&name.topic), printable(&name.key));
+    if let Some(at) = at {
+        eprintln!("error: there was no entry {topic} {key} in this namespace at {at}");
+        eprintln!("hint: `tidings state list {topic} --at {at}` lists the entries of that moment");
+        return ExitCode::FAILURE;
+    }
     eprintln!("error: there is no entry {topic} {key} in this namespace");
     eprintln!("hint: `tidings state list {topic}` lists the entries of the topic");
     ExitCode::FAILURE
@@ -191,35 +211,63 @@ async fn list(args: ListArgs, client: &Client) -> anyhow::Result<()> {
     let Some(topic) = &args.topic else {
         return list_topics(args.output, client).await;
     };
-    let mut pages = client.state_list(
-        topic,
-        ListRequest {
-            namespace: None,
-            prefix: args.prefix,
-            filter: args.filter,
-            per_page: args.per_page,
-        },
-    );
-    let terminal = TerminalStyle::for_stdout();
+    let request = ListRequest {
+        namespace: None,
+        prefix: args.prefix,
+        filter: args.filter,
+        per_page: args.per_page,
+    };
+    let failed = || format!("cannot list {topic}");
     let mut rows = Vec::new();
-    while let Some(page) = pages.next().await {
-        let page = page.with_context(|| format!("cannot list {topic}"))?;
-        match args.output {
-            // The widths of the columns depend on all rows.
-            Format::Text => rows.extend(page.entries.iter().map(row)),
-            Format::Json => {
-                let mut text = String::new();
-                for entry in &page.entries {
-                    text.push_str(&json_line(entry)?);
-                }
-                output::print(&text).context("cannot write to standard output")?;
-            }
+    let mut add = |entries: &[Entry]| match args.output {
+        // The widths of the columns depend on all rows.
+        Format::Text => {
+            rows.extend(entries.iter().map(row));
+            Ok(())
+        }
+        Format::Json => {
+            let text = entries
+                .iter()
+                .map(json_line)
+                .collect::<anyhow::Result<String>>()?;
+            output::print(&text).context("cannot write to standard output")
+        }
+    };
+    let (mut unknown, mut unknown_keys) = (0, Vec::new());
+    if let Some(at) = args.at {
+        let pages = client.state_list_at(topic, request, at);
+        let mut pages = pages.partial().timeout(SEARCH_TIME_MAX);
+        while let Some(page) = with_spinner(pages.next()).await {
+            let page = page.with_context(failed)?;
+            add(&page.entries)?;
+            unknown += page.unknown;
+            unknown_keys.extend(page.unknown_names.into_iter().map(|(_, key)| key));
+            unknown_keys.truncate(UNKNOWN_KEYS_MAX);
+        }
+    } else {
+        let mut pages = client.state_list(topic, request);
+        while let Some(page) = pages.next().await {
+            add(&page.with_context(failed)?.entries)?;
         }
     }
     if args.output == Format::Text {
-        output::print(&list_text(&rows, terminal)).context("cannot write to standard output")?;
+        let text = list_text(&rows, TerminalStyle::for_stdout());
+        output::print(&text).context("cannot write to standard output")?;
     }
+    anyhow::ensure!(unknown == 0, incomplete_list(unknown, unknown_keys));
     Ok(())
+}
+
+fn incomplete_list(unknown: u64, mut keys: Vec<String>) -> String {
+    if (keys.len() as u64) < unknown {
+        keys.push("…".to_owned());
+    }
+    format!(
+        "the list lacks {} whose version at that moment the history does not tell: {}\n\
+         `tidings state get TOPIC KEY --at …` explains why; a later moment may have them",
+        pluralize(unknown, "entry", "entries"),
+        keys.join(", ")
+    )
 }
 
 async fn list_topics(output: Format, client: &Client) -> anyhow::Result<()> {
@@ -289,12 +337,16 @@ fn json_line(entry: &Entry) -> anyhow::Result<String> {
 }
 
 fn entry_text(entry: &Entry) -> String {
+    let created = match entry.create_index {
+        Index::ZERO => "unknown".to_owned(),
+        index => index.to_string(),
+    };
     let mut text = String::new();
     for (name, value) in [
         ("topic", printable(&entry.topic)),
         ("namespace", printable(&entry.namespace)),
         ("key", printable(&entry.key)),
-        ("created", entry.create_index.to_string().into()),
+        ("created", created.into()),
         ("modified", entry.modify_index.to_string().into()),
         ("time", entry.time.to_string().into()),
     ] {

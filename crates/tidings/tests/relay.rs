@@ -257,3 +257,76 @@ fn relay_shows_its_role_and_rejects_server_data() {
         .unwrap();
     assert!(refused.contains("start it with --server"), "{refused}");
 }
+
+#[test]
+fn diff_and_earlier_state_work_through_a_relay() {
+    let data = tempfile::tempdir().unwrap();
+    let [server_dir, relay_dir] = ["server", "relay"].map(|name| data.path().join(name));
+    for dir in [&server_dir, &relay_dir] {
+        std::fs::create_dir(dir).unwrap();
+    }
+    let server = Agent::start(&server_dir);
+    let relay = relay(&relay_dir, "127.0.0.1:0", &[&server.address]);
+    relay.wait_until_ready();
+    let json = |args: &[&str]| -> serde_json::Value {
+        serde_json::from_str(&relay.ok(&[args, &["--output", "json"]].concat())).unwrap()
+    };
+    let put = |value| json(&["state", "put", "Job", "web", value])["Index"].to_string();
+    let first = put(r#"{"MemoryMB":512,"Status":"running"}"#);
+    let time = json(&["state", "get", "Job", "web"])["Time"]
+        .as_str()
+        .unwrap()
+        .to_owned();
+    put(r#"{"MemoryMB":1.10,"Status":"pending"}"#);
+    put(r#"{"MemoryMB":1.10,"Status":"running"}"#);
+
+    let text = relay.ok(&["diff", "Job:web"]);
+    assert!(
+        text.contains("~ MemoryMB: 512 → 1.10\nHidden: 1 change"),
+        "{text}"
+    );
+    let line = relay.ok(&["diff", "Job:web", "--from", &time, "--output", "json"]);
+    assert!(
+        line.contains(r#""Old":512,"New":1.10}],"Hidden":0"#),
+        "{line}"
+    );
+    assert_eq!(
+        json(&["diff", "Job:web", "--all"])["Changes"][0]["Path"],
+        "Status"
+    );
+
+    relay.ok(&["publish", "Job", "Noted", "--key", "web", "--payload", "{}"]);
+    let noted = json(&["publish", "Job", "Noted", "--key", "web"])["Index"].to_string();
+    relay.ok(&["state", "delete", "Job", "web"]);
+    assert!(
+        relay
+            .ok(&["diff", "Job:web"])
+            .contains("EntryDeleted  (deleted)")
+    );
+    for (at, memory) in [(&first, 512.0), (&time, 512.0), (&noted, 1.1)] {
+        let entry = json(&["state", "get", "Job", "web", "--at", at]);
+        assert_eq!(entry["Payload"]["MemoryMB"], memory, "{at}");
+        assert_eq!(json(&["state", "list", "Job", "--at", at]), entry);
+    }
+    for (args, expected) in [
+        (
+            &["state", "get", "Job", "web", "--at", "0"][..],
+            "there was no entry Job web",
+        ),
+        (
+            &["state", "list", "Job", "--at", "yesterday"],
+            "the history begins with index 1",
+        ),
+        (
+            &["diff", "Job:web", "--namespace", "ops"],
+            r#"it exists in ["default"]"#,
+        ),
+    ] {
+        let output = relay.run(args);
+        let error = String::from_utf8_lossy(&output.stderr);
+        assert!(
+            output.status.code() == Some(1) && error.contains(expected),
+            "{error}"
+        );
+    }
+}

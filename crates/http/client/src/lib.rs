@@ -5,7 +5,8 @@
 //!   Client ───────┼─ publish_stream   pipelined transactions, acknowledged in order
 //!  (cheap clone)  ├─ stream           follows the timeline without loss or repetition
 //!                 ├─ events, count    what happened, and how often
-//!                 ├─ state_*          entries: get, put, delete, list, watch
+//!                 ├─ state_*          entries: get, put, delete, list, watch; also as they were earlier
+//!                 ├─ diff             what changed in an object
 //!                 ├─ servers, …       the cluster's servers, and changes to them
 //!                 ├─ webhooks, …      webhooks and their deliveries
 //!                 ├─ catalog, …       event types and their schemas
@@ -34,6 +35,7 @@ mod client;
 mod config;
 mod count;
 mod described_event;
+mod diff;
 mod digests;
 mod discovery;
 mod discovery_schedule;
@@ -49,6 +51,7 @@ mod history_reader;
 mod http_clients;
 mod item_pages;
 mod lines;
+mod moment;
 mod pass;
 mod publish;
 mod publish_stream;
@@ -56,6 +59,7 @@ mod selection;
 mod servers;
 mod snapshot;
 mod state;
+mod state_at;
 mod state_list;
 mod state_watch;
 mod status;
@@ -71,6 +75,7 @@ pub use client::Client;
 pub use config::{ClientConfig, DEFAULT_ADDRESS, Token};
 pub use count::{CountGroup, CountRequest, CountStep, Counts};
 pub use described_event::DescribedEvent;
+pub use diff::{ChangeKind, Diff, DiffRequest, FieldChange, ObjectVersion};
 pub use digests::{DamagedFrame, DigestRequest, Digests};
 pub use emitter::{EmitError, Emitter};
 pub use error::{ClientError, ConfigError, TransportCause, Tried};
@@ -80,6 +85,7 @@ pub use health::Health;
 pub use history::{HistoryPage, HistoryPlace, HistoryRates, HistoryRequest};
 pub use history_chain::{HistoryHead, HistoryLink, HistoryLinks};
 pub use lines::LINE_BYTES_MAX;
+pub use moment::Moment;
 pub use pass::{PassedAnswer, PassedRequest};
 pub use publish::Published;
 pub use publish_stream::{
@@ -91,6 +97,7 @@ pub use selection::{SearchProgress, Selection};
 pub use servers::{Server, Servers, ServersChanged};
 pub use snapshot::{SaveFreshness, SaveRequest, SnapshotPieces, StateRestored};
 pub use state::{Entry, PutOptions};
+pub use state_at::{PastStatePage, PastStatePages};
 pub use state_list::{ListRequest, StatePage, StatePages, StateTopic};
 pub use state_watch::{StateView, StateWatch};
 pub use status::Status;

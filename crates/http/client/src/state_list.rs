@@ -180,6 +180,6 @@ pub(crate) fn next_page_token(headers: &HeaderMap) -> Option<String> {
         .map(str::to_owned)
 }
 
-fn header_text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+pub(crate) fn header_text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers.get(name)?.to_str().ok()
 }

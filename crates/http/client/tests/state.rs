@@ -216,12 +216,19 @@ async fn earlier_state_is_read_with_its_unknown_entries() {
     let pages = (agent.client).state_list_at("Job", ListRequest::default(), Index(7));
     let mut pages = pages.partial();
     let page = pages.next().await.unwrap().unwrap();
-    assert_eq!((page.entries.len(), page.at, page.unknown), (1, Index(7), 3));
+    assert_eq!(
+        (page.entries.len(), page.at, page.unknown),
+        (1, Index(7), 3)
+    );
     let names = [("ops", "a,b"), ("", "c")].map(|(it, key)| (it.to_owned(), key.to_owned()));
     assert_eq!(page.unknown_names, names);
     assert!(pages.next().await.unwrap().unwrap().entries.is_empty());
     assert!(pages.next().await.is_none());
-    assert!(agent.head(3).contains("at=7&timeout=30000ms&partial=true&next_token=t"));
+    assert!(
+        agent
+            .head(3)
+            .contains("at=7&timeout=30000ms&partial=true&next_token=t")
+    );
 }
 
 #[tokio::test]
@@ -238,11 +245,20 @@ async fn agent_that_ignores_the_moment_is_reported() {
     let mut pages = client.state_list_at("Job", ListRequest::default(), Index(7));
     let request = tidings_client::DiffRequest::new("Job", "a");
     for error in [
-        client.state_get_at("Job", "a", None, Index(7)).await.unwrap_err(),
-        client.state_get_at("Job", "a", None, Index(7)).await.unwrap_err(),
+        client
+            .state_get_at("Job", "a", None, Index(7))
+            .await
+            .unwrap_err(),
+        client
+            .state_get_at("Job", "a", None, Index(7))
+            .await
+            .unwrap_err(),
         pages.next().await.unwrap().unwrap_err(),
         client.diff(&request).await.unwrap_err(),
     ] {
-        assert!(matches!(error, tidings_client::ClientError::Unsupported { .. }), "{error}");
+        assert!(
+            matches!(error, tidings_client::ClientError::Unsupported { .. }),
+            "{error}"
+        );
     }
 }
