@@ -273,7 +273,7 @@ impl Selected {
         line: &[u8],
         is_wanted: impl Fn(&EventView<'_>) -> bool,
     ) -> Result<Selected, FrameError> {
-        let mut walk = FrameWalk::new(line)?;
+        let mut walk = FrameWalk::of_stored(line)?;
         let mut total = 0_usize;
         let mut wanted: Vec<EventView<'_>> = Vec::new();
         while let Some(event) = walk.next_event()? {

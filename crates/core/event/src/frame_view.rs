@@ -1,13 +1,22 @@
 use std::borrow::Cow;
+use std::sync::LazyLock;
 
+use memchr::memmem::Finder;
 use thiserror::Error;
 
 use crate::digest::{Digest, RouteHash};
-use crate::json_cursor::{end_of_container, end_of_string, unescape};
+use crate::json_cursor::unescape;
+use crate::json_skip::{end_of_container, end_of_string};
 use crate::{Index, Timestamp};
 
 /// Begins the only optional field of an event.
 const PUBLISHER: &str = ",\"Publisher\":";
+
+/// Follows the last payload of a complete line.
+const LINE_END: &str = "}]}\n";
+
+/// Finds what precedes each event but the first. Payloads can contain it too.
+static NEXT_EVENT: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new(",{\"Index\":"));
 
 /// A frame's line, split into its parts. Payloads are located but not decoded.
 #[derive(Clone, Debug)]
@@ -68,7 +77,19 @@ impl<'a> FrameView<'a> {
     /// # Errors
     /// When the line is not exactly in the form that this crate writes.
     pub fn parse(line: &'a [u8]) -> Result<FrameView<'a>, FrameError> {
-        let mut walk = FrameWalk::new(line)?;
+        FrameView::collect(FrameWalk::new(line)?)
+    }
+
+    /// Like [`FrameView::parse`] in half the time, for a line with its newline that was checked before it was stored. The
+    /// brackets of its last payload are not checked again.
+    ///
+    /// # Errors
+    /// When the rest of the line is not exactly in the form that this crate writes.
+    pub fn parse_stored(line: &'a [u8]) -> Result<FrameView<'a>, FrameError> {
+        FrameView::collect(FrameWalk::of_stored(line)?)
+    }
+
+    fn collect(mut walk: FrameWalk<'a>) -> Result<FrameView<'a>, FrameError> {
         let mut events = Vec::with_capacity(1);
         while let Some(event) = walk.next_event()? {
             events.push(event);
@@ -228,6 +249,8 @@ pub(crate) struct FrameWalk<'a> {
     at: usize,
     first: bool,
     done: bool,
+    /// Whether payloads are known to be valid JSON.
+    is_stored: bool,
 }
 
 impl<'a> FrameWalk<'a> {
@@ -241,11 +264,20 @@ impl<'a> FrameWalk<'a> {
             at: 0,
             first: true,
             done: false,
+            is_stored: false,
         };
         walk.expect("{\"Index\":", "frame index")?;
         walk.index = walk.number()?;
         walk.expect(",\"Events\":[", "list of events")?;
         Ok(walk)
+    }
+
+    /// See [`FrameView::parse_stored`].
+    pub(crate) fn of_stored(line: &'a [u8]) -> Result<FrameWalk<'a>, FrameError> {
+        Ok(FrameWalk {
+            is_stored: true,
+            ..FrameWalk::new(line)?
+        })
     }
 
     pub(crate) fn next_event(&mut self) -> Result<Option<EventView<'a>>, FrameError> {
@@ -322,6 +354,8 @@ impl<'a> FrameWalk<'a> {
         Ok(None)
     }
 
+    // Inlined, the comparison with a known token takes a few instructions.
+    #[inline(always)]
     fn expect(&mut self, token: &'static str, expected: &'static str) -> Result<(), FrameError> {
         if !self.text.as_bytes()[self.at..].starts_with(token.as_bytes()) {
             return Err(FrameError::Unexpected {
@@ -351,6 +385,7 @@ impl<'a> FrameWalk<'a> {
         }
     }
 
+    #[inline(always)]
     fn string(
         &mut self,
         name: &'static str,
@@ -415,6 +450,14 @@ impl<'a> FrameWalk<'a> {
         };
         if bytes.get(start) != Some(&b'{') {
             return Err(wrong);
+        }
+        if self.is_stored
+            && let Some(payload) = self.text[start..].strip_suffix(LINE_END)
+            && payload.ends_with('}')
+            && NEXT_EVENT.find(payload.as_bytes()).is_none()
+        {
+            self.at += payload.len();
+            return Ok(payload);
         }
         self.at = end_of_container(bytes, start).ok_or(wrong.clone())?;
         self.text.get(start..self.at).ok_or(wrong)

@@ -5,11 +5,7 @@
 
 use std::borrow::Cow;
 
-/// Objects and lists are skipped in blocks of this size, with one bit for each byte.
-const BLOCK_BYTES: usize = 64;
-
-/// Up to this length, a string is read in words of eight bytes. A call of `memchr` is only faster for longer ones.
-const SHORT_STRING_BYTES: usize = 64;
+use crate::json_skip::{end_of_container, end_of_string, scan_string};
 
 /// A position in JSON text.
 ///
@@ -154,134 +150,6 @@ pub(crate) fn unescape(escaped: &str) -> Cow<'_, str> {
         .map_or(Cow::Borrowed(escaped), Cow::Owned)
 }
 
-/// The offset after the closing quote of the string that opens at `open`; the end of `bytes` if the
-/// string is not closed.
-#[inline]
-pub(crate) fn end_of_string(bytes: &[u8], open: usize) -> usize {
-    scan_string(bytes, open + 1).0
-}
-
-/// From an offset inside a string: the offset after its closing quote, and whether there are escape sequences on the way.
-#[inline]
-fn scan_string(bytes: &[u8], from: usize) -> (usize, bool) {
-    const ONES: u64 = u64::from_le_bytes([1; 8]);
-    let mut at = from;
-    while at < from + SHORT_STRING_BYTES
-        && let Some(word) = bytes.get(at..).and_then(<[u8]>::first_chunk::<8>)
-    {
-        let word = u64::from_le_bytes(*word);
-        // Only the lowest bit of the result is reliable: the subtraction borrows from the bytes after a match.
-        let equal = |byte: u8| {
-            let difference = word ^ (ONES * u64::from(byte));
-            difference.wrapping_sub(ONES) & !difference & (ONES << 7)
-        };
-        let found = equal(b'"') | equal(b'\\');
-        if found != 0 {
-            at += found.trailing_zeros() as usize / 8;
-            if bytes[at] == b'"' {
-                return (at + 1, false);
-            }
-            break;
-        }
-        at += 8;
-    }
-    scan_long_string(bytes, at)
-}
-
-fn scan_long_string(bytes: &[u8], mut at: usize) -> (usize, bool) {
-    let mut has_escapes = false;
-    while let Some(found) = memchr::memchr2(b'"', b'\\', bytes.get(at..).unwrap_or_default()) {
-        at += found;
-        if bytes[at] == b'"' {
-            return (at + 1, has_escapes);
-        }
-        has_escapes = true;
-        at += 2;
-    }
-    (bytes.len(), has_escapes)
-}
-
-/// The offset after the object or list that opens at `open`. `None` if it is not closed.
-///
-/// Only quotes and its own kind of brackets matter: an object cannot end inside a list, nor a list inside an object.
-pub(crate) fn end_of_container(bytes: &[u8], open: usize) -> Option<usize> {
-    let opening = *bytes.get(open)?;
-    let closing = if opening == b'{' { b'}' } else { b']' };
-    let mut depth = 1_usize;
-    let mut start = open + 1;
-    // All ones if the block begins inside a string.
-    let mut continued = 0_u64;
-    'blocks: while start < bytes.len() {
-        let rest = &bytes[start..];
-        let mut padded;
-        let block = match rest.first_chunk() {
-            Some(block) => block,
-            None => {
-                padded = [0; BLOCK_BYTES];
-                padded[..rest.len()].copy_from_slice(rest);
-                &padded
-            }
-        };
-        let (quotes, mut marks) = classify(block, opening, closing);
-        let in_strings = running_parity(quotes) ^ continued;
-        while marks != 0 {
-            let at = marks.trailing_zeros() as usize;
-            marks &= marks - 1;
-            let byte = block[at];
-            if (in_strings >> at) & 1 == 0 {
-                depth = depth + usize::from(byte == opening) - usize::from(byte == closing);
-                if depth == 0 {
-                    return Some(start + at + 1);
-                }
-            } else if byte == b'\\' {
-                // The next quote may be escaped, so the remaining bits are not reliable.
-                start = scan_long_string(bytes, start + at).0;
-                continued = 0;
-                continue 'blocks;
-            }
-        }
-        continued = (in_strings >> 63).wrapping_neg();
-        start += BLOCK_BYTES;
-    }
-    None
-}
-
-/// One bit for each quote, and one for each bracket or backslash. Written so that the compiler uses vector instructions.
-#[inline]
-fn classify(block: &[u8; BLOCK_BYTES], opening: u8, closing: u8) -> (u64, u64) {
-    let (mut quotes, mut marks) = ([0; BLOCK_BYTES], [0; BLOCK_BYTES]);
-    // In tests, which are not optimised, an iterator would take several times as long.
-    let mut at = 0;
-    while at < BLOCK_BYTES {
-        let byte = block[at];
-        quotes[at] = (byte == b'"') as u8;
-        marks[at] = ((byte == opening) | (byte == closing) | (byte == b'\\')) as u8;
-        at += 1;
-    }
-    (bits_of(&quotes), bits_of(&marks))
-}
-
-/// Packs bytes that are 0 or 1 into bits.
-#[inline]
-fn bits_of(flags: &[u8; BLOCK_BYTES]) -> u64 {
-    /// Moves the lowest bits of eight bytes into the highest byte.
-    const GATHER: u64 = 0x0102_0408_1020_4080;
-    let mut bits = 0;
-    for (at, word) in flags.as_chunks::<8>().0.iter().enumerate() {
-        bits |= (u64::from_le_bytes(*word).wrapping_mul(GATHER) >> 56) << (8 * at);
-    }
-    bits
-}
-
-/// Sets each bit if an odd number of bits up to it is set.
-#[inline]
-fn running_parity(mut bits: u64) -> u64 {
-    for shift in [1, 2, 4, 8, 16, 32] {
-        bits ^= bits << shift;
-    }
-    bits
-}
-
 #[cfg(test)]
 pub(crate) mod tests {
     use proptest::collection::{btree_map, vec};
@@ -302,7 +170,7 @@ pub(crate) mod tests {
         scalar.prop_recursive(4, 40, 5, |value| {
             prop_oneof![
                 vec(value.clone(), 0..5).prop_map(Value::from),
-                btree_map(r#"[ab."}]{0,2}"#, value, 0..5).prop_map(Value::from_iter),
+                btree_map(r#"[ab,:"}]{0,2}"#, value, 0..5).prop_map(Value::from_iter),
             ]
         })
     }

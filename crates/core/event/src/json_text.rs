@@ -1,7 +1,7 @@
 //! Writes text into a frame's line: as an escaped string, or as minified JSON.
 
 use crate::EventError;
-use crate::json_cursor::end_of_string;
+use crate::json_skip::end_of_string;
 
 /// Appends `text` as a JSON string with its quotes.
 ///
@@ -73,6 +73,19 @@ pub(crate) fn unescaped(escaped: &[u8]) -> String {
 /// Whether valid JSON may have escape sequences that [`push_json_string`] does not write.
 pub(crate) fn may_have_optional_escapes(json: &[u8]) -> bool {
     memchr::memchr_iter(b'\\', json).any(|at| matches!(json.get(at + 1), Some(b'u' | b'/')))
+}
+
+/// Whether valid JSON may contain `canonical`, which is escaped as by [`push_json_string`], with other escape sequences.
+pub(crate) fn may_escape_differently(json: &[u8], canonical: &[u8]) -> bool {
+    memchr::memchr_iter(b'\\', json).any(|at| match json[at + 1..] {
+        [b'/', ..] => canonical.contains(&b'/'),
+        [b'u', b'0', b'0', high @ b'0'..=b'7', low, ..] => {
+            let low = char::from(low).to_digit(16).unwrap_or_default() as u8;
+            canonical.contains(&((high - b'0') * 16 + low)) || canonical.contains(&b'\\')
+        }
+        [b'u', ..] => !canonical.is_ascii(),
+        _ => false,
+    })
 }
 
 /// Valid JSON with only those escape sequences that [`push_json_string`] writes: `"\u00fc\/"` becomes `"ü/"`.

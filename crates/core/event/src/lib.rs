@@ -26,6 +26,7 @@ mod group_field;
 mod id_mark;
 mod index;
 mod json_cursor;
+mod json_skip;
 mod json_text;
 mod limits;
 mod namespace_set;

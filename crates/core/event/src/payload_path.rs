@@ -5,11 +5,12 @@ use std::sync::Arc;
 use memchr::memmem::Finder;
 use thiserror::Error;
 
-use crate::json_cursor::{JsonCursor, end_of_string};
-use crate::json_text::{may_have_optional_escapes, push_json_string};
+use crate::json_cursor::{JsonCursor, fields_of, items_of};
+use crate::json_skip::{ContainerScan, end_of_string};
+use crate::json_text::{may_escape_differently, push_json_string};
 use crate::new_event::beginning;
 
-/// How long the text of a path may be. This also limits the recursion of [`PayloadPath::find`].
+/// How long the text of a path may be.
 const PATH_BYTES_MAX: usize = 512;
 
 /// The first name of every path.
@@ -19,8 +20,8 @@ const ROOT: &str = "Payload";
 #[derive(Clone)]
 pub struct PayloadPath {
     steps: Vec<Step>,
-    /// Finds the last name as a JSON string. Payloads without it need not be read.
-    last_name: Option<Arc<Finder<'static>>>,
+    /// For each step, finds its name as a JSON string. Empty for an item.
+    names: Arc<[Finder<'static>]>,
 }
 
 /// From an object or a list to one of its values.
@@ -68,12 +69,17 @@ impl PayloadPath {
     }
 
     pub(crate) fn new(steps: Vec<Step>) -> PayloadPath {
-        let last_name = steps.iter().rev().find_map(Step::name).map(|name| {
+        let finder = |step: &Step| {
             let mut json = Vec::new();
-            push_json_string(name, &mut json);
-            Arc::new(Finder::new(&json).into_owned())
-        });
-        PayloadPath { steps, last_name }
+            if let Some(name) = step.name() {
+                push_json_string(name, &mut json);
+            }
+            Finder::new(&json).into_owned()
+        };
+        PayloadPath {
+            names: steps.iter().map(finder).collect(),
+            steps,
+        }
     }
 
     pub(crate) fn steps(&self) -> &[Step] {
@@ -86,12 +92,42 @@ impl PayloadPath {
         if self.steps.is_empty() {
             return Some(payload);
         }
-        let bytes = payload.as_bytes();
-        let lacks = |name: &Finder<'_>| name.find(bytes).is_none();
-        if self.last_name.as_deref().is_some_and(lacks) && !may_have_optional_escapes(bytes) {
-            return None;
+        let is_plain = self.has_plain_names(payload);
+        let mut rest = payload.trim_ascii_start();
+        for (step, name) in self.steps.iter().zip(&*self.names) {
+            rest = match step {
+                Step::Field(_) if is_plain => last_field(rest, name)?,
+                Step::Field(wanted) => {
+                    let fields = fields_of(rest).filter(|(name, _)| name == wanted);
+                    fields.last()?.1
+                }
+                Step::Item(position) => items_of(rest).nth(*position)?,
+            };
         }
-        find(&mut JsonCursor::new(payload), &self.steps)
+        Some(JsonCursor::new(rest).value())
+    }
+
+    /// Whether `accepts` may be true of the value in a payload. Faster than [`PayloadPath::find`], because it tries all
+    /// fields with the last name, wherever they are. It does not try objects and lists, which could be long.
+    pub(crate) fn may_find(&self, payload: &str, accepts: impl Fn(&str) -> bool) -> bool {
+        let Some(name) = self.names.last().filter(|name| !name.needle().is_empty()) else {
+            return true;
+        };
+        let may_accept = |(_, rest): (usize, &str)| {
+            rest.starts_with(['{', '[']) || accepts(JsonCursor::new(rest).value())
+        };
+        possible_fields(payload, name).any(may_accept)
+            || may_escape_differently(payload.as_bytes(), name.needle())
+    }
+
+    /// Whether a payload writes the names as `names` finds them.
+    fn has_plain_names(&self, payload: &str) -> bool {
+        let Some(escape) = memchr::memchr(b'\\', payload.as_bytes()) else {
+            return true;
+        };
+        let rest = &payload.as_bytes()[escape..];
+        let mut names = self.names.iter();
+        !names.any(|name| may_escape_differently(rest, name.needle()))
     }
 }
 
@@ -125,33 +161,34 @@ fn parse_step(text: &str) -> Option<(Step, &str)> {
     Some((Step::Item(number.parse().ok()?), rest))
 }
 
-/// Reads the cursor's next value to its end, and returns its part at these steps.
-fn find<'a>(cursor: &mut JsonCursor<'a>, steps: &[Step]) -> Option<&'a str> {
+/// The places that look like a field with this name, at any depth: the offset of the name, and the text from its value on.
+fn possible_fields<'a>(json: &'a str, name: &Finder<'_>) -> impl Iterator<Item = (usize, &'a str)> {
+    let mut from = 0;
+    std::iter::from_fn(move || {
+        loop {
+            let at = from + name.find(&json.as_bytes()[from..])?;
+            // The closing quote of a false match can be the opening quote of a true one.
+            from = at + name.needle().len() - 1;
+            if let Some(value) = json[from + 1..].trim_ascii_start().strip_prefix(':') {
+                return Some((at, value.trim_ascii_start()));
+            }
+        }
+    })
+}
+
+/// The text from the value of the last field with this name on, if `json` begins with an object that has one.
+fn last_field<'a>(json: &'a str, name: &Finder<'_>) -> Option<&'a str> {
+    if !json.starts_with('{') {
+        return None;
+    }
+    let mut scan = ContainerScan::new(json.as_bytes(), 0);
     let mut found = None;
-    match steps {
-        [] => return Some(cursor.value()),
-        [Step::Field(wanted), rest @ ..] if cursor.enter(b'{') => {
-            while let Some(name) = cursor.next_name() {
-                if name == **wanted {
-                    found = find(cursor, rest);
-                } else {
-                    cursor.value();
-                }
-            }
+    for (at, value) in possible_fields(json, name) {
+        if scan.advance(at).is_some() {
+            break;
         }
-        [Step::Item(wanted), rest @ ..] if cursor.enter(b'[') => {
-            let mut position = 0;
-            while cursor.next_item() {
-                if position == *wanted {
-                    found = find(cursor, rest);
-                } else {
-                    cursor.value();
-                }
-                position += 1;
-            }
-        }
-        _ => {
-            cursor.value();
+        if scan.is_outermost_at(at) {
+            found = Some(value);
         }
     }
     found
@@ -212,7 +249,8 @@ mod tests {
 
     #[test]
     fn paths_find_their_values() {
-        let payload = r#"{"a":{"b":1},"a":{"c":[2,{"d-e":"x"}]},"f.g":null,"\u0068":1.50}"#;
+        let payload =
+            r#"{"a":{"b":1},"a":{"c":[2,{"d-e":"x"}]},"f.g":null,"\u0068":1.50,"i":"",",":2}"#;
         for (path, expected) in [
             ("Payload", Some(payload)),
             ("Payload.a.b", None),
@@ -223,6 +261,7 @@ mod tests {
             ("Payload[\"f.g\"]", Some("null")),
             ("Payload['f.g']", Some("null")),
             ("Payload.h", Some("1.50")),
+            ("Payload[',']", Some("2")),
         ] {
             let found = PayloadPath::parse(path).unwrap().find(payload);
             assert_eq!(found, expected, "{path}");
@@ -246,7 +285,7 @@ mod tests {
 
     fn step() -> impl Strategy<Value = Step> {
         prop_oneof![
-            r#"[ab."}]{0,1}"#.prop_map(Step::Field),
+            r#"[ab,:"}]{0,1}"#.prop_map(Step::Field),
             (0..3_usize).prop_map(Step::Item)
         ]
     }
@@ -254,7 +293,7 @@ mod tests {
     proptest! {
         #[test]
         fn path_finds_the_same_as_a_decoder(value in value(), paths in vec(vec(step(), 0..4), 20)) {
-            let json = value.to_string();
+            let (json, indented) = (value.to_string(), format!("{value:#}"));
             for steps in paths {
                 let expected = steps.iter().try_fold(&value, |value, step| match step {
                     Step::Field(name) => value.get(name),
@@ -262,6 +301,10 @@ mod tests {
                 });
                 let path = PayloadPath::new(steps);
                 prop_assert_eq!(path.find(&json).map(str::to_owned), expected.map(|it| it.to_string()));
+                let decode = |json: &str| serde_json::from_str::<serde_json::Value>(json).ok();
+                let from_indented = path.find(&indented).and_then(decode);
+                prop_assert_eq!(from_indented.as_ref(), expected);
+                prop_assert!(expected.is_none() || path.may_find(&json, |json| decode(json).as_ref() == expected));
                 prop_assert_eq!(PayloadPath::parse(&path.to_string()), Ok(path));
             }
         }

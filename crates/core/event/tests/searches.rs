@@ -61,7 +61,7 @@ fn finds(search: &str, line: &str) -> bool {
 }
 
 #[test]
-fn searches_find_the_same_events_as_on_the_web_page() {
+fn searches_find_texts_in_fields_payload_and_sentence() {
     let examples: Vec<Example> = serde_json::from_str(include_str!("searches.json")).unwrap();
     for example in examples {
         let line = line(&example.event, &example.payload);
@@ -106,7 +106,7 @@ fn prefixes_find_whole_words_values_and_exact_case() {
     assert_finds(
         &log("null"),
         "exact:Log|word:key:17|case:type:Line|exact:node:server-1",
-        "word:key:k-1|case:topic:log|key:word:17",
+        "word:key:k-1|case:topic:log|key:word:17|exact:key:k|exact:topic:log",
     );
 }
 
@@ -139,8 +139,8 @@ const ALLOCATION: &str =
 fn searches_find_severity_subject_and_the_node_that_an_event_is_about() {
     assert_finds(
         &line_of("Allocation", "AllocationUpdated", ALLOCATION),
-        r#"severity:error|Severity:WARNING|severity:"error"|subject:WEB.app|exact:subject:web|node:worker-17|node:server-1"#,
-        "-severity:error|subject:k-17|subject:worker|-subject:web|node:web|word:node:worker-1|-node:worker",
+        r#"severity:error|Severity:WARNING|severity:"error"|subject:WEB.app|word:subject:web|exact:subject:web.app[0]|exact:node:worker-17|node:worker-17|node:server-1"#,
+        "-severity:error|subject:k-17|subject:worker|-subject:web|node:web|word:node:worker-1|exact:node:worker|exact:subject:web|-node:worker",
     );
     assert_finds(
         &line_of("Backup", "Done", r#"{"error":0}"#),

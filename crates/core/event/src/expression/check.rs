@@ -24,6 +24,10 @@ pub(super) enum Check {
     Includes(String),
     /// `x` itself, as a condition.
     IsTrue,
+    /// A check of `int(x)`.
+    OfInt(Box<Check>),
+    /// A check of `double(x)`.
+    OfDouble(Box<Check>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,6 +64,8 @@ impl Check {
                 texts.any(|text| text == **wanted)
             }
             (Check::IsTrue, Value::Bool(value)) => *value,
+            (Check::OfInt(check), _) => check.apply(&value.to_int()?)?,
+            (Check::OfDouble(check), _) => check.apply(&value.to_double()?)?,
             _ => return None,
         })
     }
@@ -76,7 +82,11 @@ impl Check {
                 Some(vec![(part, *place == Place::Start, *place == Place::End)])
             }
             Check::Has(text) | Check::Includes(text) => Some(vec![(text, true, true)]),
-            Check::Order(..) | Check::Matches(_) | Check::IsTrue => None,
+            Check::Order(..)
+            | Check::Matches(_)
+            | Check::IsTrue
+            | Check::OfInt(_)
+            | Check::OfDouble(_) => None,
         }
     }
 }

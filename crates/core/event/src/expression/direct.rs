@@ -22,8 +22,8 @@ pub(super) enum Verdict {
 pub(super) struct Evaluation<'a> {
     pub(super) event: &'a EventView<'a>,
     pub(super) rules: &'a Rules,
-    /// Whether loops over this event stay within the limit on reads.
-    pub(super) can_loop: bool,
+    /// Whether reading this payload stays within the limit on reads.
+    pub(super) is_affordable: bool,
     /// Whether to look for obstacles, which takes longer.
     pub(super) explains: bool,
 }
@@ -34,11 +34,14 @@ impl<'a> Evaluation<'a> {
         match plan {
             Plan::All(parts) => combine(true, parts.iter().map(|it| self.decide(it, items))),
             Plan::Any(parts) => combine(false, parts.iter().map(|it| self.decide(it, items))),
+            Plan::Check(check, _) if !self.is_affordable && check.0.is_in_payload() => {
+                Verdict::Undecided
+            }
+            Plan::Loop(_) | Plan::Other(_) if !self.is_affordable => Verdict::Undecided,
             Plan::Check(check, wanted) => self.check(&check.0, &check.1, *wanted, items),
             Plan::Search(search, wanted) => {
                 Verdict::of(search.matches(self.event, self.rules) == *wanted)
             }
-            Plan::Loop(_) if !self.can_loop => Verdict::Undecided,
             Plan::Loop(each) => self.each(each, items),
             Plan::Other(operands) => {
                 let mut operands = operands.iter();
@@ -55,10 +58,18 @@ impl<'a> Evaluation<'a> {
         wanted: bool,
         items: &[Value<'a>],
     ) -> Verdict {
+        let passes = |value: &Value<'_>| check.apply(value) == Some(wanted);
+        let json_passes = |json: &str| Value::of_json(json).is_some_and(|value| passes(&value));
+        if operand.is_in_payload()
+            && !self.explains
+            && !operand.path.may_find(self.event.payload(), json_passes)
+        {
+            return Verdict::Fails;
+        }
         let Some(value) = operand.read(self.event, items) else {
             return self.missing(operand);
         };
-        match check.apply(&value) == Some(wanted) {
+        match passes(&value) {
             true => Verdict::Holds,
             false => self.blocked(|| Obstacle::of_check(operand, check, &value)),
         }

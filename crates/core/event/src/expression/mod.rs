@@ -265,7 +265,7 @@ impl Expression {
         let evaluation = Evaluation {
             event,
             rules,
-            can_loop: interpreter.is_none_or(|it| it.is_affordable(event)),
+            is_affordable: interpreter.is_none_or(|it| it.is_affordable(event)),
             explains,
         };
         evaluation.decide(&self.program.plan, &[])

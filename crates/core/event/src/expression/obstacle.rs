@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::check::Check;
-use super::operand::{Operand, Value, Variable};
+use super::operand::{Operand, Value};
 
 /// How many characters of an event's value, or of the interpreter's error, a sentence repeats.
 const VALUE_CHARS_MAX: usize = 40;
@@ -69,6 +69,9 @@ impl Obstacle {
             Check::Matches(pattern) => {
                 (&example, format!(".matches({})", quoted(pattern.as_str())))
             }
+            Check::OfInt(_) | Check::OfDouble(_) => {
+                return Some(Obstacle::of_conversion(operand, check, value));
+            }
             Check::IsTrue => (&Value::Bool(true), String::new()),
             Check::Has(_) | Check::Includes(_) => return Some(Obstacle::of_loop(operand, value)),
         };
@@ -84,9 +87,7 @@ impl Obstacle {
         {
             remedy += &format!(", or {operand} == {}", quoted(&source_of(only)));
         }
-        if operand.variable == Variable::Payload
-            && conversion(value, expected).is_some_and(|it| it != "string")
-        {
+        if operand.is_in_payload() && conversion(value, expected).is_some_and(|it| it != "string") {
             remedy += " (tidings emit stores all values as strings, tidings publish --payload keeps their types)";
         }
         Some(Obstacle::WrongType(format!(
@@ -94,6 +95,27 @@ impl Obstacle {
             describe(value),
             kind_of(expected)
         )))
+    }
+
+    /// The obstacle for a check of `int(operand)` or `double(operand)` that is an error.
+    fn of_conversion(operand: &Operand, check: &Check, value: &Value<'_>) -> Obstacle {
+        let (function, converted) = match check {
+            Check::OfInt(_) => ("int", value.to_int()),
+            _ => ("double", value.to_double()),
+        };
+        let found = describe(value);
+        Obstacle::WrongType(match (converted, value.to_double()) {
+            (Some(_), _) => format!(
+                "{function}({operand}) is a number, but the filter expects another type: compare it with a number"
+            ),
+            (None, Some(_)) => {
+                format!("{operand} is {found}, which int() cannot convert: write double({operand})")
+            }
+            (None, None) => format!(
+                "{operand} is {found}, which {function}() cannot convert: compare it as {}",
+                kind_of(value)
+            ),
+        })
     }
 
     /// The obstacle for a value that should have items or fields.

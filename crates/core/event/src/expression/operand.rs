@@ -103,6 +103,10 @@ impl Operand {
         }
     }
 
+    pub(super) fn is_in_payload(&self) -> bool {
+        self.variable == Variable::Payload
+    }
+
     /// The names of the fields on its path.
     pub(super) fn field_names(&self) -> impl DoubleEndedIterator<Item = &str> {
         self.path.steps().iter().filter_map(Step::name)
@@ -161,6 +165,27 @@ impl<'a> Value<'a> {
     pub(super) fn equals(&self, literal: &Value<'_>) -> bool {
         matches!((self, literal), (Value::Null, Value::Null))
             || self.compare(literal) == Some(Ordering::Equal)
+    }
+
+    /// CEL's `int(value)`. `None` is an error.
+    pub(super) fn to_int(&self) -> Option<Value<'static>> {
+        let integer: i64 = match self {
+            Value::Integer(integer) => (*integer).try_into().ok()?,
+            Value::Float(float) if float.abs() < i64::MAX as f64 => *float as i64,
+            Value::Text(text) => text.parse().ok()?,
+            _ => return None,
+        };
+        Some(Value::Integer(integer.into()))
+    }
+
+    /// CEL's `double(value)`. `None` is an error.
+    pub(super) fn to_double(&self) -> Option<Value<'static>> {
+        Some(Value::Float(match self {
+            Value::Integer(integer) => *integer as f64,
+            Value::Float(float) => *float,
+            Value::Text(text) => text.parse().ok()?,
+            _ => return None,
+        }))
     }
 
     pub(super) fn as_text(&self) -> Option<&str> {

@@ -84,7 +84,7 @@ impl Plan {
             Plan::All(parts) | Plan::Any(parts) => {
                 parts.iter().map(Plan::cost_rank).max().unwrap_or(0)
             }
-            Plan::Check(check, _) => u8::from(check.0.variable == Variable::Payload),
+            Plan::Check(check, _) => u8::from(check.0.is_in_payload()),
             Plan::Search(..) => 2,
             Plan::Loop(_) => 3,
             Plan::Other(_) => 4,
@@ -209,6 +209,15 @@ impl<'a> Planner<'a> {
                 let place = Place::ALL.into_iter().find(|it| it.function() == name)?;
                 Check::Part(place, text()?)
             }
+        };
+        let (operand, check) = match &operand.expr {
+            Expr::Call(call) if call.func_name == "int" => {
+                (call.args.first()?, Check::OfInt(Box::new(check)))
+            }
+            Expr::Call(call) if call.func_name == "double" => {
+                (call.args.first()?, Check::OfDouble(Box::new(check)))
+            }
+            _ => (operand, check),
         };
         Some((self.operand(operand)?, check))
     }

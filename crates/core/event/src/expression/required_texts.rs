@@ -4,7 +4,7 @@ use memchr::memmem::Finder;
 
 use super::operand::Operand;
 use super::plan::Plan;
-use crate::json_text::{escaped, may_have_optional_escapes};
+use crate::json_text::{escaped, may_escape_differently};
 
 /// How many lists of alternatives are checked, and how many alternatives each may have. Each is a pass over the line.
 const LISTS_MAX: usize = 2;
@@ -32,8 +32,10 @@ impl RequiredTexts {
 
     /// Whether an event, or the line of a frame, may have the texts.
     pub(super) fn may_be_in(&self, json: &[u8]) -> bool {
-        let has_one = |list: &Vec<Finder<'_>>| list.iter().any(|text| text.find(json).is_some());
-        self.0.iter().all(has_one) || may_have_optional_escapes(json)
+        let may_have = |text: &Finder<'_>| {
+            text.find(json).is_some() || may_escape_differently(json, text.needle())
+        };
+        self.0.iter().all(|list| list.iter().any(may_have))
     }
 }
 

@@ -99,7 +99,7 @@ fn split_text(text: &str) -> (&str, &str) {
     }
 }
 
-/// White space in JavaScript, so that the web page splits a search in the same way.
+/// White space in JavaScript, so that the web page shows the same terms.
 fn is_space(char: char) -> bool {
     char == '\u{feff}' || (char.is_whitespace() && char != '\u{85}')
 }

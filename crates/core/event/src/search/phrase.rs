@@ -59,6 +59,9 @@ impl Phrase {
     }
 
     fn is_stored_in(&self, event: &SearchedEvent<'_>) -> bool {
+        if !self.json.may_be_in(event.view.raw().as_bytes()) {
+            return false;
+        }
         let payload = event.view.payload();
         let mut texts = event
             .escaped_fields()

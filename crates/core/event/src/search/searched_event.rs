@@ -4,7 +4,8 @@ use std::borrow::Cow;
 use std::cell::OnceCell;
 
 use crate::frame_view::EventView;
-use crate::json_cursor::{end_of_string, scalars_of, string_of, unescape};
+use crate::json_cursor::{scalars_of, string_of, unescape};
+use crate::json_skip::end_of_string;
 use crate::json_text::{escaped, is_plain, may_have_optional_escapes, without_optional_escapes};
 use crate::summary::Rules;
 

@@ -140,6 +140,11 @@ impl Wanted {
 }
 
 impl Modifiers {
+    /// With a field, this means that the whole field is the text.
+    fn is_exact(self) -> bool {
+        self.whole_words && self.values_only && self.exact_case
+    }
+
     fn normalize(self, text: &str) -> Cow<'_, str> {
         match self.exact_case {
             true => text.into(),
@@ -163,14 +168,18 @@ impl Text {
 
     fn is_in_field(&self, field: Field, event: &SearchedEvent<'_>) -> bool {
         let view = event.view;
-        self.is_in(&match field {
+        let fits = |value: &str| match self.modifiers.is_exact() {
+            true => value == self.text,
+            false => self.is_in(value),
+        };
+        fits(&match field {
             Field::Topic => view.topic(),
             Field::Type => view.type_(),
             Field::Key => view.key(),
             Field::Namespace => view.namespace(),
             Field::Source => view.source(),
             Field::Subject => event.rules.subject(view),
-            Field::Node if self.is_in(&view.node()) => return true,
+            Field::Node if fits(&view.node()) => return true,
             Field::Node => event.rules.node(view),
         })
     }
@@ -197,6 +206,9 @@ impl Text {
         };
         let attribute = match self.field {
             None if !self.modifiers.whole_words => return self.phrase.condition(),
+            Some(Field::Key) if self.modifiers.is_exact() => {
+                return Condition::Key(self.text.clone());
+            }
             None | Some(Field::Key | Field::Subject) => return Condition::Text(needle),
             Some(Field::Topic) => Attribute::Topic,
             Some(Field::Type) => Attribute::Type,
@@ -204,6 +216,9 @@ impl Text {
             Some(Field::Namespace) => Attribute::Namespace,
             Some(Field::Source) => Attribute::Source,
         };
+        if self.modifiers.is_exact() && attribute != Attribute::Node {
+            return Condition::Is(attribute, self.text.clone());
+        }
         let contains = Condition::Contains(attribute, needle);
         match self.modifiers.whole_words || self.modifiers.exact_case {
             true => contains.only_necessary(),

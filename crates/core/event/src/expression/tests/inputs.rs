@@ -85,6 +85,18 @@ fn object() -> impl Strategy<Value = String> {
     object_of(value.boxed())
 }
 
+/// A payload, which may contain what looks like the end of a frame or another event.
+pub(super) fn nested_payload() -> impl Strategy<Value = String> {
+    let forms = &[
+        "@",
+        "@",
+        "null",
+        r#"{"a":[{"b":@}]}"#,
+        r#"{"a":[{"b":@},{"Index":1,"Topic":"T"}]}"#,
+    ];
+    (select(&forms[..]), object()).prop_map(|(form, object)| form.replace('@', &object))
+}
+
 pub(super) fn line() -> impl Strategy<Value = Vec<u8>> {
     let text = || select(&["a", "b", "x Y", r#"x\"y\\"#, "\u{212a}İΣ"][..]);
     let keys = select(&["null", "[]", r#"["a"]"#, r#"["b","x Y"]"#][..]);
@@ -186,6 +198,8 @@ pub(super) fn filter() -> impl Strategy<Value = String> {
         "@ == #",
         "size(@) > 1",
         "int(@) == 1",
+        "int(@) < $",
+        "1 <= double(@)",
         "type(@) == map",
     ];
     const OUTSIDE_LOOPS: &[&str] = &[

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use self::inputs::{event_in, filter, line, line_with, search};
 use super::*;
-use crate::{Attribute, Needle, Rule, Severity, searched_texts};
+use crate::{Attribute, FrameView, Needle, Rule, Severity, searched_texts};
 
 /// Rules with a word, a subject and a node that events do not contain.
 fn registered_rules() -> Rules {
@@ -100,6 +100,19 @@ proptest! {
     }
 
     #[test]
+    fn stored_lines_are_split_like_checked_ones(payloads in vec(inputs::nested_payload(), 1..4)) {
+        let lines: Vec<_> = payloads.iter().map(|payload| line_with(payload)).collect();
+        let events: Vec<_> = lines.iter().map(|line| event_in(line).raw()).collect();
+        let line = format!("{{\"Index\":1,\"Events\":[{}]}}\n", events.join(","));
+        for parse in [FrameView::parse, FrameView::parse_stored] {
+            let frame = parse(line.as_bytes()).unwrap();
+            prop_assert!(frame.events().iter().map(EventView::payload).eq(&payloads));
+            let mut cuts = line.match_indices("]}").map(|(at, _)| at + 2).filter(|end| end + 1 < line.len());
+            prop_assert!(cuts.all(|end| parse(&line.as_bytes()[..end]).is_err()));
+        }
+    }
+
+    #[test]
     fn conditions_of_searches_are_sound(search in search(), lines in vec(line(), 20)) {
         let expression = Expression::with_search(None, &search).unwrap();
         for rules in [Rules::default(), registered_rules()] {
@@ -127,6 +140,7 @@ fn common_filters_need_no_engine() {
     for filter in [
         "Payload.n < -1 && Payload.n >= -2.5 && Payload.n != 0 && Type in ['X', 'Y']",
         "Payload.s.startsWith('web') && Payload.s.matches('-[0-9]$') && !has(Payload.x)",
+        "int(Payload.n) == -2 && double(Payload.n) < 0.5",
         "!('web' in FilterKeys) && 'app' in Payload.tasks && Index > 0",
         "Payload.tasks.exists(name, task, task.Events.exists(e, e.Code == 137))",
         "Payload.tasks.all(name, has(Payload.tasks[name].Events))",

@@ -42,7 +42,15 @@ fn obstacle_names_field_type_and_remedy() {
             "the field Payload.a[\"b c\"] is missing",
         ),
         ("Payload.none > 5", "the field Payload.none is missing"),
-        ("int(Payload.name) > 5", "the filter cannot be evaluated ("),
+        (
+            "int(Payload.name) > 5",
+            "which int() cannot convert: compare it as a string",
+        ),
+        ("int(Payload.load) > 5", "write double(Payload.load)"),
+        (
+            "uint(Payload.name) > 5u",
+            "the filter cannot be evaluated (",
+        ),
         ("Payload.size > Payload.port", "convert them with int()"),
     ] {
         let sentence = obstacle(filter).unwrap().to_string();
