@@ -111,8 +111,16 @@ impl<'a> Facts<'a> {
     /// The severity that the publisher has put into the payload.
     pub(super) fn stated_severity(&self) -> Option<Severity> {
         let payload = self.may_have(SEVERITY.as_ref())?;
-        let word = |name| Severity::from_word(&payload.field(name)?.as_str()?);
-        word("Severity").or_else(|| word("severity"))
+        let mut in_lower_case = None;
+        for (name, value) in payload.members() {
+            let word = || Severity::from_word(&value.as_str()?);
+            match &*name {
+                "Severity" if word().is_some() => return word(),
+                "severity" => in_lower_case = word(),
+                _ => {}
+            }
+        }
+        in_lower_case
     }
 
     /// The payload, unless it lacks the marker.

@@ -1,8 +1,6 @@
 //! Paths to values of a payload, such as `TaskStates.web.Events.Type=Terminated.ExitCode`.
 
-use std::borrow::Cow;
-
-use super::json_value::JsonValue;
+use super::json_value::{FieldCache, JsonValue};
 use super::value_text::text_of;
 
 /// The names that lead from an object to a value.
@@ -17,9 +15,6 @@ struct Step {
     /// The values after `=`. Without any, every value is accepted.
     wanted: Vec<String>,
 }
-
-/// The fields of an object with their names, for rules that read many of them.
-pub(super) type KnownFields<'a> = [(Cow<'a, str>, JsonValue<'a>)];
 
 impl FieldPath {
     /// `None` if a name is empty.
@@ -55,18 +50,15 @@ impl FieldPath {
         }
     }
 
-    /// The value at this path. `fields` are those of `object`, if they are known.
+    /// The value at this path. `fields` are those of `object`, if several paths read them.
     pub(super) fn find<'a>(
         &self,
         object: JsonValue<'a>,
-        fields: Option<&KnownFields<'a>>,
+        fields: Option<&FieldCache<'a>>,
     ) -> Option<JsonValue<'a>> {
         let (first, rest) = self.steps.split_first()?;
         let value = match fields {
-            Some(fields) => {
-                let (_, value) = fields.iter().find(|(name, _)| *name == first.name)?;
-                first.accepts(*value).then_some(*value)?
-            }
+            Some(fields) => fields.field(&first.name).filter(|it| first.accepts(*it))?,
             None => first.follow(object)?,
         };
         rest.iter()

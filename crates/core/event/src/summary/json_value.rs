@@ -1,13 +1,31 @@
 //! Reads values in JSON text without decoding the rest.
 
 use std::borrow::Cow;
+use std::cell::RefCell;
 
 use crate::json_cursor::{JsonCursor, string_of};
+
+/// Fields for which a [`FieldCache`] reserves memory: enough for most objects of Nomad.
+const USUAL_FIELDS: usize = 24;
 
 /// A JSON value: the text from its first byte on. Its end is searched only when it is needed, so reading an early field
 /// of a large object is cheap. Invalid JSON gives arbitrary results, but no panic.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct JsonValue<'a>(&'a str);
+
+/// The fields of an object with their names, or the items of a list with empty names.
+pub(super) struct Members<'a> {
+    /// Before the first member, or at the value of the previous one. `None` after the last one.
+    cursor: Option<JsonCursor<'a>>,
+    is_object: bool,
+    is_first: bool,
+}
+
+/// Finds several fields of one object, and reads each part of it at most once.
+pub(super) struct FieldCache<'a> {
+    read: RefCell<Vec<(Cow<'a, str>, JsonValue<'a>)>>,
+    unread: RefCell<Members<'a>>,
+}
 
 impl<'a> JsonValue<'a> {
     pub(super) fn new(text: &'a str) -> JsonValue<'a> {
@@ -60,22 +78,56 @@ impl<'a> JsonValue<'a> {
         found.map(|(_, value)| value)
     }
 
-    /// The fields of an object with their names, or the items of a list with empty names. None for other values.
-    pub(super) fn members(self) -> impl Iterator<Item = (Cow<'a, str>, JsonValue<'a>)> {
+    /// Its fields or items; none for other values.
+    pub(super) fn members(self) -> Members<'a> {
         let mut cursor = JsonCursor::new(self.0);
         let is_object = cursor.enter(b'{');
-        let has_members = is_object || cursor.enter(b'[');
-        let mut is_first = true;
-        let members = std::iter::from_fn(move || {
-            if !std::mem::take(&mut is_first) {
-                cursor.value();
-            }
-            let name = match is_object {
-                true => cursor.next_name()?,
-                false => (has_members && cursor.next_item()).then_some(Cow::Borrowed(""))?,
-            };
-            Some((name, JsonValue::new(cursor.rest())))
-        });
-        members.fuse()
+        Members {
+            cursor: (is_object || cursor.enter(b'[')).then_some(cursor),
+            is_object,
+            is_first: true,
+        }
+    }
+}
+
+impl<'a> Iterator for Members<'a> {
+    type Item = (Cow<'a, str>, JsonValue<'a>);
+
+    #[inline]
+    fn next(&mut self) -> Option<Self::Item> {
+        let mut cursor = self.cursor.take()?;
+        if !std::mem::take(&mut self.is_first) {
+            cursor.value();
+        }
+        let name = match self.is_object {
+            true => cursor.next_name()?,
+            false => cursor.next_item().then_some(Cow::Borrowed(""))?,
+        };
+        let value = JsonValue::new(cursor.rest());
+        self.cursor = Some(cursor);
+        Some((name, value))
+    }
+}
+
+impl<'a> FieldCache<'a> {
+    /// `None` if the value is not an object.
+    pub(super) fn of(object: JsonValue<'a>) -> Option<FieldCache<'a>> {
+        object.is_object().then(|| FieldCache {
+            read: RefCell::new(Vec::with_capacity(USUAL_FIELDS)),
+            unread: RefCell::new(object.members()),
+        })
+    }
+
+    /// Like [`JsonValue::field`].
+    pub(super) fn field(&self, name: &str) -> Option<JsonValue<'a>> {
+        let mut read = self.read.borrow_mut();
+        if let Some((_, value)) = read.iter().find(|(given, _)| given == name) {
+            return Some(*value);
+        }
+        self.unread.borrow_mut().find_map(|(given, value)| {
+            let is_wanted = given == name;
+            read.push((given, value));
+            is_wanted.then_some(value)
+        })
     }
 }

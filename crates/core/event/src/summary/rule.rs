@@ -7,7 +7,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::facts::Facts;
 use super::field_path::FieldPath;
-use super::json_value::JsonValue;
+use super::json_value::{FieldCache, JsonValue};
 use super::part::{Content, Part};
 use super::rule_error::RuleError;
 use super::rule_parser::{RuleParser, fields_of};
@@ -92,10 +92,8 @@ impl Rule {
     /// The title and the details.
     pub(super) fn sentence<'a>(&'a self, event: &Facts<'a>) -> Option<(String, Vec<String>)> {
         let object = self.object_for(&self.title, event)?;
-        // Most sentences name many fields of one object.
-        let fields: Option<Vec<_>> =
-            (self.object.is_some() && object.is_object()).then(|| object.members().collect());
-        let scope = Scope::new(event, object, fields.as_deref());
+        let fields = FieldCache::of(object);
+        let scope = Scope::new(event, object, fields.as_ref());
         let title = match &self.deleted_titles {
             Some(titles) if event.action() == "deleted" => {
                 titles.iter().find_map(|title| scope.fill(title))
@@ -143,7 +141,9 @@ impl Rule {
         event: &Facts<'a>,
         accept: impl Fn(Cow<'a, str>) -> Option<T>,
     ) -> Option<T> {
-        Scope::new(event, self.object_for(parts, event)?, None).first(parts, accept)
+        let object = self.object_for(parts, event)?;
+        let fields = (parts.len() > 1).then(|| FieldCache::of(object)).flatten();
+        Scope::new(event, object, fields.as_ref()).first(parts, accept)
     }
 
     /// The object that parts read. `None` if there are no parts.

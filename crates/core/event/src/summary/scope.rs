@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 
 use super::facts::Facts;
-use super::field_path::{FieldPath, KnownFields};
-use super::json_value::JsonValue;
+use super::field_path::FieldPath;
+use super::json_value::{FieldCache, JsonValue};
 use super::part::{Content, Part, Selection};
 use super::template::{Field, Piece, Template};
 use super::value_text::{Form, ITEMS_MAX};
@@ -14,8 +14,8 @@ use super::value_text::{Form, ITEMS_MAX};
 pub(super) struct Scope<'a, 's> {
     event: &'s Facts<'a>,
     object: JsonValue<'a>,
-    /// The fields of `object`, if they are known.
-    fields: Option<&'s KnownFields<'a>>,
+    /// The fields of `object`, if several paths read them.
+    fields: Option<&'s FieldCache<'a>>,
     /// The name of the current item.
     item: Option<&'s Cow<'a, str>>,
 }
@@ -24,7 +24,7 @@ impl<'a, 's> Scope<'a, 's> {
     pub(super) fn new(
         event: &'s Facts<'a>,
         object: JsonValue<'a>,
-        fields: Option<&'s KnownFields<'a>>,
+        fields: Option<&'s FieldCache<'a>>,
     ) -> Scope<'a, 's> {
         Scope {
             event,
