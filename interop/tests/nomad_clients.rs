@@ -251,7 +251,7 @@ fn nomad_deployments_are_posted_as_slack_messages() -> Result<()> {
             .with_context(|| followed.agent.log())?;
         let status = deployment.split(' ').nth(1).unwrap();
         assert!(
-            text.starts_with(&format!("**Deployment of web: {status}**")),
+            text.contains(&format!("**Deployment of web: {status}**")),
             "{text}"
         );
     }

@@ -140,14 +140,19 @@ impl CatalogEntry<'_> {
     fn to_json(self) -> Value {
         match self {
             CatalogEntry::Gluster(event_type) => json!(event_type),
-            CatalogEntry::Registered(event_type) => json!({
-                "name": event_type.r#type,
-                "topic": event_type.topic,
-                "means": event_type.means,
-                "schema": event_type.schema,
-                "check": event_type.check,
-                "rules": event_type.rules,
-            }),
+            CatalogEntry::Registered(event_type) => {
+                let mut fields = json!({
+                    "name": event_type.r#type,
+                    "topic": event_type.topic,
+                    "means": event_type.means,
+                    "schema": event_type.schema,
+                    "check": event_type.check,
+                });
+                if !event_type.rules.is_null() {
+                    fields["rules"] = event_type.rules.clone();
+                }
+                fields
+            }
         }
     }
 }

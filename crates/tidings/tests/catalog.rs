@@ -4,7 +4,8 @@
 
 mod real_agent;
 
-use std::net::UdpSocket;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::{TcpStream, UdpSocket};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -195,5 +196,139 @@ fn registered_schema_is_enforced_on_every_input() {
         describe(&wrong).contains("at /type"),
         "{}",
         describe(&wrong)
+    );
+}
+
+/// Opens a stream, and returns a function that reads the `Summary` of the next event.
+fn follow_summaries(agent: &Agent, query: &str) -> impl FnMut() -> Value + use<> {
+    let address = agent.address.trim_start_matches("http://");
+    let mut socket = TcpStream::connect(address).unwrap();
+    socket
+        .set_read_timeout(Some(Duration::from_secs(60)))
+        .unwrap();
+    let target = format!("/v1/event/stream?summary=true&{query}");
+    write!(socket, "GET {target} HTTP/1.1\r\nHost: {address}\r\n\r\n").unwrap();
+    let mut lines = BufReader::new(socket).lines().map(Result::unwrap);
+    assert_eq!(lines.next().unwrap(), "HTTP/1.1 200 OK");
+    move || {
+        let line = lines.find(|line| line.starts_with("{\"Index\"")).unwrap();
+        serde_json::from_str::<Value>(&line).unwrap()["Events"][0]["Summary"].take()
+    }
+}
+
+#[test]
+fn relays_and_webhooks_use_stated_severities_and_registered_rules() {
+    let data = tempfile::tempdir().unwrap();
+    let out = data.path().join("out");
+    std::fs::create_dir(&out).unwrap();
+    let flags = ["--dev", "--http", "127.0.0.1:0", "--node", "n1"];
+    let variables = [("TIDINGS_DELIVERY_FILES", out.to_str().unwrap())];
+    let server = Agent::spawn_with_variables(&data.path().join("n1"), &flags, &variables).unwrap();
+    server.wait_until_ready();
+    let agent = relay(data.path(), "n2", &server);
+    let words = |agent: &Agent, words: &str| agent.ok(&words.split(' ').collect::<Vec<_>>());
+    let chat = out.join("chat");
+    let add = "--name chat --format slack --severity error";
+    words(
+        &agent,
+        &format!("webhook add file:{} {add}", chat.display()),
+    );
+    assert!(words(&server, "webhook get chat").contains("error"));
+    let expect_messages = |expected: &[&str]| {
+        let lines = eventually("the messages", || {
+            let lines = std::fs::read_to_string(&chat).ok()?;
+            (lines.matches('\n').count() >= expected.len()).then_some(lines)
+        });
+        let messages = lines
+            .lines()
+            .map(|line| serde_json::from_str::<Value>(line).unwrap());
+        let titles = messages.map(|it| {
+            it["text"]
+                .as_str()
+                .unwrap()
+                .lines()
+                .next()
+                .unwrap()
+                .to_owned()
+        });
+        assert_eq!(titles.collect::<Vec<_>>(), expected);
+    };
+
+    words(&server, "publish Disk Checked");
+    words(&server, "publish Disk Filling --key sda --severity warning");
+    let socket = agent.data_dir().join("events.sock");
+    let emit = |name| {
+        agent.run(&[
+            "emit",
+            name,
+            "--severity",
+            "error",
+            "--socket",
+            socket.to_str().unwrap(),
+        ])
+    };
+    assert!(emit("Disk.Full=sdb").status.success());
+    assert!(describe(&emit("Volume.Start=gv1")).contains("leave out --severity"));
+    let full = "\u{1f534} Error: **Full** sdb (Disk, n2)";
+    expect_messages(&[full]);
+
+    // The webhook and the relay are running when the rules arrive.
+    let register = [
+        "catalog",
+        "register",
+        "Backup",
+        "Failed",
+        "--severity",
+        "error",
+        "--node",
+        "{host}",
+    ];
+    server.ok(&[
+        &register[..],
+        &["--title", "Backup of {db}", "--subject", "{db}"],
+    ]
+    .concat());
+    assert!(words(&agent, "catalog backup").contains("title        Backup of {db}"));
+    let mut errors = follow_summaries(&agent, "from=beginning&severity=error");
+    let mut warnings = follow_summaries(&agent, "from=beginning&severity=warning");
+    assert_eq!(errors()["Subject"], "sdb");
+    assert_eq!(
+        [warnings(), warnings()].map(|it| it["Subject"].clone()),
+        ["sda", "sdb"]
+    );
+    words(&server, "publish Disk Checked");
+    words(&server, "publish Disk Filling --key sdc --severity warning");
+    words(
+        &server,
+        r#"publish Backup Failed --payload {"db":"orders","host":"db1"}"#,
+    );
+    assert_eq!(
+        errors(),
+        json!({ "Sentence": "Backup of orders", "Title": "Backup of orders", "Details": [],
+            "Severity": "error", "Subject": "orders", "Node": "db1" })
+    );
+    assert_eq!(
+        [warnings(), warnings()].map(|it| it["Subject"].clone()),
+        ["sdc", "orders"]
+    );
+    let backup = "\u{1f534} Error: **Backup of orders**";
+    expect_messages(&[full, backup]);
+
+    words(&server, "webhook mod chat --severity info");
+    let webhook: Value =
+        serde_json::from_str(&words(&server, "webhook get chat --output json")).unwrap();
+    assert_eq!(webhook.get("Severity"), Some(&Value::Null));
+    let invalid = server.run(&[
+        "catalog",
+        "register",
+        "A",
+        "B",
+        "--rules",
+        r#"{"severity":"bad"}"#,
+    ]);
+    assert!(
+        describe(&invalid).contains("at /severity"),
+        "{}",
+        describe(&invalid)
     );
 }

@@ -82,3 +82,22 @@ impl Encoder for OtlpEncoder {
         Some(CONTENT_TYPE)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use crate::formats::tests::encode;
+
+    use super::*;
+
+    #[test]
+    fn record_has_the_severity_of_its_event() {
+        let event = json!({ "Topic": "Member", "Type": "MemberFailed" });
+        let EncodeOutcome::Encoded(encoded) = encode(json!({ "Format": "otlp" }), event) else {
+            panic!("the event is not encoded");
+        };
+        // The fields 2 and 3 of a log record: severity_number and severity_text.
+        assert!(memchr::memmem::find(&encoded.body, b"\x10\x11\x1a\x05ERROR").is_some());
+    }
+}

@@ -13,7 +13,7 @@ pub(super) fn webhook(mut change: Value) -> Result<Webhook, WebhookError> {
 }
 
 /// Encodes an event with the format of a webhook.
-fn encode(change: Value, event: Value) -> EncodeOutcome {
+pub(super) fn encode(change: Value, event: Value) -> EncodeOutcome {
     let event = event.to_string();
     let event = NewEvent::parse(event.as_bytes()).unwrap();
     let time = Timestamp::from_unix_micros(1_795_319_214_000_000).text();

@@ -22,6 +22,7 @@ mod proxies;
 mod publish;
 mod server;
 mod servers;
+mod severity;
 mod sse;
 mod state;
 mod status;
