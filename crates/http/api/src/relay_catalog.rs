@@ -1,6 +1,6 @@
 //! A relay's copy of the registered types, for the validation of payloads and for rules.
 
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use axum::body::Body;
@@ -11,7 +11,7 @@ use serde::Deserialize;
 use tidings_event_types::{PayloadValidatorCache, RegisteredType, RuleCache};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
-use tracing::debug;
+use tracing::{debug, warn};
 
 use crate::upstream::{ForwardRequest, Upstream};
 
@@ -107,6 +107,12 @@ async fn fetch(upstream: &Arc<dyn Upstream>) -> Result<Vec<RegisteredType>, Stri
         };
         let response = upstream.forward(request).await;
         let response = response.map_err(|failure| failure.to_string())?;
+        if response.status == StatusCode::FORBIDDEN {
+            static WARNING: Once = Once::new();
+            WARNING.call_once(|| {
+                warn!("the relay's token may not read the catalog, so the relay ignores the schemas and rules of registered types: give it the policy agent");
+            });
+        }
         if response.status != StatusCode::OK {
             return Err(format!("a server returned {}", response.status));
         }
