@@ -7,8 +7,8 @@ use std::sync::Arc;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 use tidings_event::{
-    Description, Event, Filter, FrameView, Limits, NewEvent, Rule, Rules, Selected, Severity,
-    Stamp, Summary, Timestamp,
+    Description, Event, Expression, Filter, FrameView, Limits, NamespaceSet, NewEvent, Rule, Rules,
+    Selected, Severity, Stamp, Summary, Timestamp, TopicSet,
 };
 
 /// The line of a frame with these events.
@@ -295,6 +295,22 @@ fn rules_of_a_registered_type_apply_to_its_events_only() {
         json!(describe(&rules, event("Backup/Begun", payload))),
         json!({ "Sentence": "", "Title": "", "Details": [], "Severity": "info", "Subject": "key", "Node": "sender" })
     );
+}
+
+#[test]
+fn search_finds_the_words_of_a_registered_sentence() {
+    let line = line_of(&[event("Backup/Done", json!({ "size": 7 }))]);
+    for (title, search) in [
+        ("Archived {size}", "archived"),
+        ("{size}MB", "7mb"),
+        ("Größe", "GRÖ"),
+    ] {
+        let expression = Expression::with_search(None, search).unwrap();
+        let filter = Filter::new(TopicSet::everything(), NamespaceSet::All, Some(expression));
+        assert_eq!(filter.select(&line).unwrap(), Selected::None);
+        let filter = filter.with_rules(registered(&json!({ "title": title })));
+        assert_eq!(filter.select(&line).unwrap(), Selected::All, "{search}");
+    }
 }
 
 #[test]

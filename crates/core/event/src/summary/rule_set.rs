@@ -174,11 +174,6 @@ impl Rules {
         self.description_of(&Facts::of_event(event))
     }
 
-    /// Like [`Rules::describe`], for an entry of the state. Only the rules of whole topics apply.
-    pub fn describe_entry(&self, topic: &str, key: &str, payload: &str) -> Description {
-        self.description_of(&Facts::of_entry(topic, key, payload))
-    }
-
     /// Appends `,"Summary":{…}` with the [`Description`] of an event.
     pub fn push_summary_field(&self, event: &EventView<'_>, out: &mut Vec<u8>) {
         out.extend_from_slice(b",\"Summary\":");
