@@ -3,6 +3,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tidings_access::{Owner, Ownership, access_records};
 use tidings_event::{CurrentRules, Rules, Timestamp};
 use tidings_platform::{DedicatedRuntime, Instant};
 use tidings_raft::Replica;
@@ -21,11 +22,10 @@ use crate::dispatcher::{Dispatcher, PendingEvents};
 use crate::lane::{DeliveryLane, RETRY_RECORDS};
 use crate::lane_reader::LaneReader;
 use crate::notice::Notice;
-use crate::owner::{Owner, Ownership};
+use crate::owner::ownership_of;
 use crate::progress_writer::ProgressWriter;
 use crate::registry::{
-    access_records, assignment_records, read_webhook, recorded_progress, to_json, webhook_version,
-    webhook_versions,
+    assignment_records, read_webhook, recorded_progress, to_json, webhook_version, webhook_versions,
 };
 use crate::server_assignment::{
     ACTIVE_SERVERS_RECORD, ActiveServers, LEADER_SILENCE_MAX, SendLease, ServerMonitor,
@@ -427,7 +427,7 @@ impl Supervisor {
             owner: None,
             tasks: Vec::new(),
         };
-        if let Some(ownership) = Ownership::of(&webhook) {
+        if let Some(ownership) = ownership_of(&webhook) {
             let now = self.replica.now();
             let owner = ownership.owner(view, now);
             self.next_expiry = earliest_expiry(self.next_expiry, &owner, now);

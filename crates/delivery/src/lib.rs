@@ -65,7 +65,6 @@ pub use delivery_policy::DeliveryPolicy;
 pub use event_position::EventPosition;
 pub use notice::NOTICE_TOPIC;
 pub use outgoing_proxy::OutgoingProxy;
-pub use owner::{Owner, OwnerKind};
 pub use progress::{Disabled, Failing, LastError, Progress, RecordedProgress, WebhookState};
 pub use progress_writer::UNRECORDED_EVENTS_MAX;
 pub use registry::{
@@ -76,6 +75,7 @@ pub use secret_removal::commands_to_remove_secrets;
 pub use send_report::{ReceiverResponse, SendOutcome, SendReport};
 pub use server_assignment::is_server_down;
 pub use sinks::Sinks;
+pub use tidings_access::{Owner, OwnerKind};
 pub use webhook::{
     BATCH_MAX, Format, GIVE_UP_TRIES, GIVE_UP_TRIES_MAX, KEEP_OLD_SECRET_S, KEEP_OLD_SECRET_S_MAX,
     LANES_MAX, OldSecret, Pace, Secret, Tls, Webhook, WebhookError,

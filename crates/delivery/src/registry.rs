@@ -8,7 +8,7 @@ use memchr::memmem::Finder;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use thiserror::Error;
-use tidings_access::{ISSUER_PREFIX, POLICY_PREFIX, TOKEN_PREFIX};
+use tidings_access::Owner;
 use tidings_event::{Index, Timestamp};
 use tidings_timeline::{
     CommandGroup, RECORDS_MAX, Record, RecordChange, RecordError, RecordKind, StateView,
@@ -20,7 +20,7 @@ use crate::breaker::BreakerState;
 use crate::dead_letters::{DeadLetter, DeadLetters};
 use crate::lane::{DeliveryLane, KeyShare, LaneKind, RETRY_RECORDS};
 use crate::network_url::stored_url;
-use crate::owner::{APPLICATION_PREFIX, Owner};
+use crate::owner::{owner_of, pause_warning};
 use crate::progress::{Progress, RecordedProgress, WebhookState};
 use crate::server_assignment::ACTIVE_SERVERS_RECORD;
 use crate::webhook::{Format, Secret, Webhook, WebhookError};
@@ -184,7 +184,7 @@ impl RegisteredWebhook {
         let mut dead = dead_letters(view, name);
         dead.drop_expired(view.oldest);
         RegisteredWebhook {
-            owner: Owner::of(&webhook, view, Timestamp::from(SystemTime::now())),
+            owner: owner_of(&webhook, view, Timestamp::from(SystemTime::now())),
             dead_events: dead.events(),
             progress: combined_progress(&lanes),
             webhook,
@@ -203,7 +203,7 @@ impl RegisteredWebhook {
 
     /// What an operator should mend, as a sentence.
     pub fn warning(&self) -> Option<String> {
-        let of_owner = self.owner.warning(&self.webhook.name);
+        let of_owner = pause_warning(&self.owner, &self.webhook.name);
         of_owner.or_else(|| self.webhook.warning())
     }
 
@@ -377,7 +377,7 @@ pub fn commands_to_register(
     // A webhook that has lost its owner can still be paused, and changed by those who do not take it over.
     let had_problem = before.as_ref().is_some_and(|it| it.owner.problem.is_some());
     let must_work = paused.map_or(has_new_owner || !had_problem, |paused| !paused);
-    if must_work && let Some(problem) = Owner::of(&webhook, view, now).problem {
+    if must_work && let Some(problem) = owner_of(&webhook, view, now).problem {
         return Err(RegisterError::OwnerLacksAccess { problem });
     }
     webhook.keep_old_secrets(webhook_before, keep_old_secret_s, now);
@@ -617,17 +617,6 @@ fn push_resend(
 /// the time.
 pub(crate) fn assignment_records(view: &StateView) -> [RecordKind; 3] {
     [WEBHOOK_RECORDS, RETRY_RECORDS, ACTIVE_SERVERS_RECORD].map(|kind| view.record_kind(kind))
-}
-
-/// The records that determine what the owners of webhooks may see.
-pub(crate) fn access_records(view: &StateView) -> [RecordKind; 4] {
-    [
-        TOKEN_PREFIX,
-        APPLICATION_PREFIX,
-        ISSUER_PREFIX,
-        POLICY_PREFIX,
-    ]
-    .map(|kind| view.record_kind(kind))
 }
 
 /// The name of the record with a webhook.

@@ -5,7 +5,7 @@ use crate::policy::{Level, Permission, Policy, Right, Rights, Rule};
 
 /// Topics that a wildcard does not include, because their events concern access to the cluster, or because Nomad
 /// requires more than the right to read jobs for them. A rule has to name them.
-const SENSITIVE_TOPICS: [&str; 9] = [
+pub const SENSITIVE_TOPICS: [&str; 9] = [
     "ACLAuthMethod",
     "ACLBindingRule",
     "ACLPolicy",
@@ -115,6 +115,32 @@ impl Grants {
                     })
             })
     }
+
+    /// Whether a rule denies something.
+    pub fn has_denials(&self) -> bool {
+        let mut rules = self.rules.iter();
+        rules.any(|rule| rule.permissions.contains(&Permission::Deny))
+    }
+
+    /// Whether every event of this namespace and topic may be read, whatever its key. `None` stands for all namespaces,
+    /// and for all topics except [`SENSITIVE_TOPICS`].
+    pub fn reads_all(&self, namespace: Option<&str>, topic: Option<&str>) -> bool {
+        let is_sensitive = |topic| !self.includes_sensitive && SENSITIVE_TOPICS.contains(&topic);
+        let permits = |rule: &Rule| {
+            rule.permissions.contains(&Permission::Read)
+                && rule.key_prefix.is_empty()
+                && namespace.map_or(rule.namespace == "*", |name| rule.has_namespace(name))
+                && topic.map_or(rule.topic == "*", |topic| {
+                    rule.topic == topic || (is_match(&rule.topic, topic) && !is_sensitive(topic))
+                })
+        };
+        let denies = |rule: &Rule| {
+            rule.permissions.contains(&Permission::Deny)
+                && namespace.is_none_or(|name| rule.has_namespace(name))
+                && topic.is_none_or(|topic| is_match(&rule.topic, topic))
+        };
+        self.is_unlimited || (self.rules.iter().any(permits) && !self.rules.iter().any(denies))
+    }
 }
 
 impl Visibility for Grants {
@@ -144,10 +170,14 @@ impl Rule {
     fn matches(&self, namespace: &str, topic: &str, key: &str) -> bool {
         is_match(&self.topic, topic)
             && key.starts_with(&self.key_prefix)
-            && match namespace.is_empty() {
-                true => self.includes_unnamed(),
-                false => is_match(&self.namespace, namespace),
-            }
+            && self.has_namespace(namespace)
+    }
+
+    fn has_namespace(&self, namespace: &str) -> bool {
+        match namespace.is_empty() {
+            true => self.includes_unnamed(),
+            false => is_match(&self.namespace, namespace),
+        }
     }
 
     /// Whether the rule is for events without a namespace. They concern the whole cluster, not one team.
@@ -225,6 +255,30 @@ mod tests {
             assert_eq!(permits, expected, "{namespace} {topic} {key}");
             assert!(!grants.permits(Permission::Publish, namespace, topic, key));
         }
+    }
+
+    #[test]
+    fn reading_all_events_needs_every_key_and_no_denial() {
+        let team = grants(&[
+            ("a", "*", "", Permission::Read),
+            ("a", "Secret", "root/", Permission::Deny),
+            ("b", "Job", "web/", Permission::Read),
+            ("*", "Node", "", Permission::Read),
+        ]);
+        for (namespace, topic, expected) in [
+            (Some("a"), Some("Job"), true),
+            (Some("a"), Some("Secret"), false),
+            (Some("a"), Some("Audit"), false),
+            (Some("a"), None, false),
+            (Some("b"), Some("Job"), false),
+            (Some(""), Some("Job"), false),
+            (None, Some("Job"), false),
+            (None, Some("Node"), true),
+        ] {
+            let reads_all = team.reads_all(namespace, topic);
+            assert_eq!(reads_all, expected, "{namespace:?} {topic:?}");
+        }
+        assert!(grants(&[("*", "*", "", Permission::Read)]).reads_all(None, None));
     }
 
     #[test]

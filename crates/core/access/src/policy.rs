@@ -64,7 +64,7 @@ pub enum Permission {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", deny_unknown_fields, default)]
 pub struct Rights {
-    /// Webhooks, their deliveries and dead letters.
+    /// Webhooks, their deliveries and dead letters, and counters.
     #[serde(alias = "webhooks")]
     pub webhooks: Level,
     /// Registered event types.
