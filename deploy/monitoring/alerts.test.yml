@@ -51,6 +51,11 @@ tests:
       - { series: 'tidings_relay_catch_ups_total{job="tidings", instance="r1"}', values: "7x60" }
       - { series: 'tidings_webhook_given_up_total{job="tidings", instance="s1", webhook="ops"}', values: "7x60" }
       - { series: 'tidings_webhook_frames_missed_total{job="tidings", instance="s1", webhook="ops"}', values: "7x60" }
+      - { series: 'tidings_counter_overflow_events_total{job="tidings", instance="s1", counter="backups"}', values: "7x60" }
+      - { series: 'tidings_counter_paused{job="tidings", instance="s1", counter="backups"}', values: "0x60" }
+      - { series: 'tidings_events_overflow_total{job="tidings", instance="s1"}', values: "7x60" }
+      - { series: 'tidings_events_lag_frames{job="tidings", instance="s1"}', values: "40x60" }
+      - { series: 'tidings_events_frames_missed_total{job="tidings", instance="s1"}', values: "7x60" }
       - { series: 'tidings_webhook_failing{job="tidings", instance="s1", webhook="ops"}', values: "0x60" }
       - { series: 'tidings_webhook_disabled{job="tidings", instance="s1", webhook="ops"}', values: "0x60" }
       - { series: 'tidings_webhook_owner_lacks_access{job="tidings", instance="s1", webhook="ops"}', values: "0x60" }
@@ -106,6 +111,11 @@ tests:
       - { series: 'tidings_relay_catch_ups_total{job="tidings", instance="r1"}', values: "0+200x60" }
       - { series: 'tidings_webhook_given_up_total{job="tidings", instance="s1", webhook="ops"}', values: "0+200x60" }
       - { series: 'tidings_webhook_frames_missed_total{job="tidings", instance="s1", webhook="ops"}', values: "0+200x60" }
+      - { series: 'tidings_counter_overflow_events_total{job="tidings", instance="s1", counter="backups"}', values: "0+200x60" }
+      - { series: 'tidings_counter_paused{job="tidings", instance="s1", counter="backups"}', values: "1x60" }
+      - { series: 'tidings_events_overflow_total{job="tidings", instance="s1"}', values: "0+200x60" }
+      - { series: 'tidings_events_lag_frames{job="tidings", instance="s1"}', values: "0+50000x60" }
+      - { series: 'tidings_events_frames_missed_total{job="tidings", instance="s1"}', values: "0+200x60" }
       - { series: 'tidings_webhook_failing{job="tidings", instance="s1", webhook="ops"}', values: "1x60" }
       - { series: 'tidings_webhook_disabled{job="tidings", instance="s1", webhook="ops"}', values: "1x60" }
       - { series: 'tidings_webhook_owner_lacks_access{job="tidings", instance="s1", webhook="ops"}', values: "1x60" }
@@ -153,6 +163,11 @@ tests:
           - { labels: '{alertname="TidingsDeadLetters"}', value: 1 }
           - { labels: '{alertname="TidingsWebhookGivesUp"}', value: 1 }
           - { labels: '{alertname="TidingsWebhookMissesEvents"}', value: 1 }
+          - { labels: '{alertname="TidingsCounterOverflows"}', value: 1 }
+          - { labels: '{alertname="TidingsCounterPaused"}', value: 1 }
+          - { labels: '{alertname="TidingsEventKindsOverflow"}', value: 1 }
+          - { labels: '{alertname="TidingsCountingLags"}', value: 1 }
+          - { labels: '{alertname="TidingsEventsUncounted"}', value: 1 }
     alert_rule_test:
       - alertname: TidingsDiskAlmostFull
         eval_time: 40m

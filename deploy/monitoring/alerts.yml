@@ -270,3 +270,36 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Retention deleted events before the webhook {{ $labels.webhook }} got them. Raise retention.bytes and retention.age, or make the receiver faster."
+
+  # Every server counts all events. event-alerts.yml has rules about the events themselves.
+  - name: tidings-counters
+    rules:
+      - alert: TidingsCounterOverflows
+        expr: max by (job, counter) (increase(tidings_counter_overflow_events_total[10m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The counter {{ $labels.counter }} has too many groups, so some events are only in its total. Group by fields with fewer values, or remove the counter and add it again."
+
+      - alert: TidingsCounterPaused
+        expr: max by (job, counter) (tidings_counter_paused) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "The counter {{ $labels.counter }} does not count. `tidings counter get {{ $labels.counter }}` gives the reason."
+
+      - alert: TidingsEventKindsOverflow
+        expr: max by (job) (increase(tidings_events_overflow_total[10m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Events are missing in tidings_events_total, because they have too many different namespaces, topics and types. `tidings count --namespace '*' --by topic,type` shows them. Move IDs from types to keys."
+
+      - alert: TidingsCountingLags
+        expr: min_over_time(tidings_events_lag_frames[5m]) > 100000
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} counts events more slowly than they arrive, so alerts about them are late. Give counters with a filter or a search a --topic."
+
+      - alert: TidingsEventsUncounted
+        expr: increase(tidings_events_frames_missed_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} could not count some events, because retention removed them first or its history is damaged. Its log has the reason."

@@ -28,7 +28,8 @@ const CLUSTER_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(20);
 
 /// Tables of metrics with conditions for alerts: page and heading.
-const ALERT_TABLES: [(&str, &str); 3] = [
+const ALERT_TABLES: [(&str, &str); 4] = [
+    ("docs/counters.md", "## Monitor counters"),
     ("docs/operations.md", "## Monitor an agent"),
     ("docs/relays.md", "## Monitor a relay"),
     ("docs/delivery.md", "## Monitor deliveries"),
@@ -116,9 +117,15 @@ fn metrics_in_alerts_and_dashboard_exist() -> Result<()> {
             .args(["webhook", "add", "exec:/bin/false", "--name", "ops"])
             .env("TIDINGS_ADDR", leader.url()),
     )?;
+    check_counters_of_event_alerts(&cluster)?;
     let declared = OPTIONAL_METRICS.map(read);
     let declared = declared.into_iter().collect::<Result<String>>()?;
-    let files = ["alerts.yml", "alerts.test.yml", "dashboard.json"];
+    let files = [
+        "alerts.yml",
+        "alerts.test.yml",
+        "event-alerts.yml",
+        "dashboard.json",
+    ];
     let files = files.map(|file| read(&format!("deploy/monitoring/{file}")));
     let files = files.into_iter().collect::<Result<String>>()?;
     // The leader has some metrics only after it has heard from the other servers.
@@ -142,6 +149,56 @@ fn metrics_in_alerts_and_dashboard_exist() -> Result<()> {
         );
         sleep(POLL);
     }
+}
+
+/// Adds the counters of `event-alerts.yml` through a relay, as the manual says. Every server must count the same.
+fn check_counters_of_event_alerts(cluster: &Cluster) -> Result<()> {
+    let (rules, manual) = (
+        read("deploy/monitoring/event-alerts.yml")?,
+        read("docs/counters.md")?,
+    );
+    let relay = &cluster.relays[0];
+    let commands = manual.lines().filter(|line| line.starts_with("tidings "));
+    for command in commands {
+        assert!(
+            !command.contains("counter add") || rules.contains(command),
+            "{command}"
+        );
+        let script = command.replacen("tidings", "\"$0\"", 1);
+        let mut shell = Command::new("sh");
+        output(
+            shell
+                .args(["-c", &script])
+                .arg(tidings()?)
+                .env("TIDINGS_ADDR", relay.url()),
+        )?;
+    }
+    for (key, status) in [
+        ("a", "failed"),
+        ("a", "failed"),
+        ("b", "running"),
+        ("c", "failed"),
+    ] {
+        let payload = json!({ "Allocation": { "ClientStatus": status } });
+        let event = json!({ "Topic": "Allocation", "Type": "AllocationUpdated", "Key": key, "Payload": payload });
+        relay.publish(&[event])?;
+    }
+    for server in &cluster.servers {
+        let metrics = server.request("GET", "/v1/metrics", &[], b"")?.text();
+        for sample in [
+            r#"tidings_counter_events_total{counter="failed-allocations"} 2"#,
+            r#"tidings_counter_last_event_timestamp_seconds{counter="backups"} 0"#,
+            r#"tidings_events_total{namespace="default",topic="Allocation",type="AllocationUpdated",severity="error"} 3"#,
+        ] {
+            assert!(
+                metrics.lines().any(|line| line == sample),
+                "{sample}\n{metrics}"
+            );
+        }
+    }
+    let of_relay = relay.request("GET", "/v1/metrics", &[], b"")?.text();
+    assert!(!of_relay.contains("tidings_counter_"), "{of_relay}");
+    Ok(())
 }
 
 #[test]
@@ -179,8 +236,8 @@ fn alerts_fire_for_faults_only() -> Result<()> {
     let folder = root().join("deploy/monitoring");
     let check =
         |arguments: &[&str]| output(Command::new(&promtool).args(arguments).current_dir(&folder));
-    check(&["check", "rules", "alerts.yml"])?;
-    check(&["test", "rules", "alerts.test.yml"])?;
+    check(&["check", "rules", "alerts.yml", "event-alerts.yml"])?;
+    check(&["test", "rules", "alerts.test.yml", "event-alerts.test.yml"])?;
     let tests = read("deploy/monitoring/alerts.test.yml")?;
     for line in read("deploy/monitoring/alerts.yml")?.lines() {
         if let Some((_, name)) = line.split_once("- alert: ") {

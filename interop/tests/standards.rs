@@ -172,6 +172,13 @@ const REQUESTS: &[(&str, &str, &str, &str)] = &[
     ("DELETE", "/v1/webhooks/w/dead", "", ""),
     ("GET", "/v1/deliveries", "", ""),
     ("DELETE", "/v1/webhooks/w", "", ""),
+    ("PUT", "/v1/counters/c", JSON, r#"{"By":["type"]}"#),
+    ("PUT", "/v1/counters/c?new=true", JSON, "{}"),
+    ("PUT", "/v1/counters/c", JSON, r#"{"By":["colour"]}"#),
+    ("GET", "/v1/counters", "", ""),
+    ("GET", "/v1/counters/c", "", ""),
+    ("GET", "/v1/counters/none", "", ""),
+    ("DELETE", "/v1/counters/c", "", ""),
     ("GET", "/v1/gluster/settings", "", ""),
     (
         "PUT",
@@ -440,6 +447,10 @@ fn other_parsers_accept_the_openapi_description_and_the_metrics() -> Result<()> 
     let body = format!(r#"{{"Url":"http://{webhook}/"}}"#);
     let added = agent.request("PUT", "/v1/webhooks/w", &[], body.as_bytes())?;
     assert_eq!(added.status, 200, "{added:?}");
+    let counter = br#"{"By":["key","Payload.a"]}"#;
+    let added = agent.request("PUT", "/v1/counters/c", &[], counter)?;
+    assert_eq!(added.status, 200, "{added:?}");
+    agent.publish_text(r#"{"Topic":"T","Type":"a\"b","Payload":{"a":"\"\\\n\r\u0000é"}}"#)?;
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("python-standards/check.py");
     let mut command = Command::new(path_from_env("TIDINGS_PYTHON")?);
     RunningProgram::start(command.arg(script).arg(agent.url()))?

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_api::{ApiShared, Backend};
+use tidings_api::{ApiShared, Backend, CounterTask};
 use tidings_delivery::Delivery;
 use tidings_events_socket::EventSink;
 use tidings_history::Indexer;
@@ -66,6 +66,7 @@ pub(crate) struct RunningSubsystems {
     pub(crate) pool: Option<PoolMember>,
     indexer: Option<Indexer>,
     delivery: Option<Delivery>,
+    counters: Option<CounterTask>,
     nomad: Vec<FollowerTask>,
     task_logs: Option<TaskLogs>,
     join_check: Option<AbortOnDropHandle<()>>,
@@ -224,6 +225,10 @@ impl BoundSubsystems {
                 Some(AbortOnDropHandle::new(tokio::spawn(updates)))
             }
         };
+        let counters = match self.role.backend() {
+            Backend::Server(timeline) => Some(CounterTask::start(timeline, &mut shared)),
+            Backend::Relay(_) => None,
+        };
         let http = HttpServer::start(
             &self.role,
             wiring::api_config(config, token),
@@ -251,6 +256,7 @@ impl BoundSubsystems {
             delivery: replica.cloned().map(|replica| {
                 Delivery::start_with_rules(replica, wiring::delivery_config(config), rules)
             }),
+            counters,
             nomad: self
                 .nomad
                 .map_or_else(Vec::new, |nomad| nomad.start(replica)),
@@ -277,6 +283,9 @@ impl RunningSubsystems {
         }
         if let Some(task_logs) = self.task_logs {
             task_logs.stop().await;
+        }
+        if let Some(counters) = self.counters {
+            counters.stop().await;
         }
         // The agent still accepts requests, and forwards them to the new leader.
         if !has_failed {

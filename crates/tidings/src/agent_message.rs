@@ -1,7 +1,7 @@
 //! Translates the agent's error messages for the command line: they name routes of the API and parts of its requests.
 
 /// Texts of messages, and the same for the command line. Longer routes come before those that they begin with.
-const TRANSLATIONS: [(&str, &str); 16] = [
+const TRANSLATIONS: [(&str, &str); 18] = [
     (
         "GET /v1/webhooks/NAME/attempts",
         "`tidings webhook attempts list NAME`",
@@ -11,6 +11,8 @@ const TRANSLATIONS: [(&str, &str); 16] = [
         "`tidings webhook dead list NAME`",
     ),
     ("GET /v1/webhooks", "`tidings webhook list`"),
+    ("GET /v1/counters", "`tidings counter list`"),
+    ("replace it without new=true", "use --replace"),
     ("GET /v1/servers", "`tidings server list`"),
     ("GET /v1/tokens", "`tidings token list`"),
     ("GET /v1/catalog", "`tidings catalog list`"),

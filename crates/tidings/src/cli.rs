@@ -13,6 +13,7 @@ use crate::completions::CompletionsArgs;
 use crate::config_check::ConfigCheckArgs;
 use crate::connection::Connection;
 use crate::count::CountArgs;
+use crate::counter::CounterVerb;
 use crate::diff::DiffArgs;
 use crate::emit::EmitArgs;
 use crate::gluster::GlusterVerb;
@@ -63,8 +64,8 @@ const VERB_GROUPS: [(&str, &[&str]); 7] = [
     ),
     ("Access", &["token", "policy", "issuer", "app", "tls"]),
     (
-        "Webhooks and other sinks",
-        &["webhook", "deliveries", "listen"],
+        "Webhooks, other sinks and alerts",
+        &["webhook", "deliveries", "listen", "counter"],
     ),
     (
         "Pool of members (Serf)",
@@ -104,7 +105,7 @@ const VERBS_THAT_IGNORE_CONNECTION: [&str; 5] = [
     "version",
 ];
 
-/// Verbs for events or entries of one namespace. `webhook` has an option of its own.
+/// Verbs for events or entries of one namespace. `counter` and `webhook` have options of their own.
 const VERBS_WITH_NAMESPACE: [&str; 7] = [
     "diff", "count", "history", "publish", "state", "stream", "top",
 ];
@@ -368,6 +369,19 @@ Examples:
 
 Servers send to loopback only if delivery.allow permits it, as it does with `tidings agent --dev`.")]
     Listen(ListenArgs),
+    /// Count events for alerts in Prometheus
+    #[command(aliases = ["counters"])]
+    #[command(
+        subcommand,
+        after_help = "\
+Examples:
+  tidings counter add backups --topic Backup --by Payload.db
+  tidings counter list
+  tidings counter rm backups
+
+Every server exports each counter, and the time of its last event, at /v1/metrics."
+    )]
+    Counter(CounterVerb),
     /// Manage applications: programs with their own credentials
     #[command(aliases = ["apps"])]
     #[command(
@@ -647,7 +661,7 @@ mod tests {
             for option in ["addr", "token", "token-file", "ca-cert", "tls-server-name"] {
                 assert_eq!(is_listed(option), connects, "{path} --{option}");
             }
-            let has_own = ["webhook add", "webhook mod"].contains(&path);
+            let has_own = ["counter add", "webhook add", "webhook mod"].contains(&path);
             let has_namespace = is_in(&VERBS_WITH_NAMESPACE) || has_own;
             assert_eq!(is_listed("namespace"), has_namespace, "{path}");
         });

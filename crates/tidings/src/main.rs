@@ -17,6 +17,7 @@ mod config_check;
 mod confirmation;
 mod connection;
 mod count;
+mod counter;
 mod deliveries;
 mod description_file;
 mod diff;
@@ -116,6 +117,7 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         Verb::Server(verb) => block_on(server::run(verb, || connection.client())),
         Verb::Webhook(verb) => block_on(webhook::run(*verb, connection.client()?)),
         Verb::Deliveries(args) => block_on(deliveries::run(args, connection.client()?)),
+        Verb::Counter(verb) => block_on(counter::run(verb, connection.client()?)),
         Verb::Listen(args) => block_on(listen::run(args)),
         Verb::Token(verb) => block_on(token::run(verb, connection.client()?)),
         Verb::Policy(verb) => block_on(policy::run(verb, connection.client()?)),

@@ -16,7 +16,7 @@ use real_agent::{
     Agent, describe, event_lines, eventually, finish, indexes_and_keys, output, tidings, wait,
 };
 use rustix::process::Signal;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 #[test]
 fn published_events_are_streamed() {
@@ -708,4 +708,49 @@ fn start_needs_memory_for_one_copy_of_the_state() {
     let needed = agent.peak_memory().saturating_sub(empty);
     let most = ENTRIES * ENTRY_BYTES + HISTORY_BYTES;
     assert!(needed < most, "{needed} bytes, more than {most}");
+}
+
+#[test]
+fn counters_are_managed_and_keep_their_last_event_across_a_crash() {
+    let folder = tempfile::tempdir().unwrap();
+    let agent = Agent::start(folder.path());
+    let add = ["counter", "add", "backups", "--topic", "Backup"];
+    agent.ok(&[&add[..], &["--by", "type,Payload.db"]].concat());
+    let listed = agent.ok(&["counter", "list"]);
+    assert!(
+        listed.ends_with("backups  0       0       never\n"),
+        "{listed}"
+    );
+    let other = agent.run(&add);
+    assert!(
+        describe(&other).contains("use --replace"),
+        "{}",
+        describe(&other)
+    );
+
+    agent.ok(&[
+        "publish",
+        "Backup",
+        "Done",
+        "--payload",
+        r#"{"db":"orders"}"#,
+    ]);
+    let get = |agent: &Agent| -> Value {
+        serde_json::from_str(&agent.ok(&["counter", "get", "backups", "--output", "json"])).unwrap()
+    };
+    let before = get(&agent);
+    assert_eq!(before["Count"], 1);
+    assert_eq!(before["Groups"][0]["Values"], json!(["Done", "orders"]));
+    let shown = agent.ok(&["counter", "get", "backups"]);
+    assert!(shown.contains("\nDone  orders      1  "), "{shown}");
+
+    let agent = agent.crash_and_restart();
+    let after = get(&agent);
+    assert_eq!(after["Count"], 0);
+    assert!(after["LastEvent"].is_string() && after["LastEvent"] == before["LastEvent"]);
+    agent.ok(&[&add[..], &["--replace"]].concat());
+    agent.ok(&["counter", "rm", "backups"]);
+    let missing = describe(&agent.run(&["counter", "get", "backups"]));
+    assert!(missing.contains("`tidings counter list`"), "{missing}");
+    agent.stop();
 }

@@ -5,6 +5,7 @@ use std::time::SystemTime;
 
 use axum::extract::FromRequestParts;
 use http::request::Parts;
+use tidings_counters::Counters;
 use tidings_event::{CurrentRules, Rules, Timestamp};
 use tidings_event_types::{PayloadValidatorCache, PayloadValidators, RuleCache};
 use tidings_history::{EventTimes, Indexes};
@@ -43,6 +44,7 @@ const SOURCE: &str = "api";
 /// continue and limits apply to both servers together.
 #[derive(Clone)]
 pub struct ApiShared {
+    pub(crate) counters: Counters,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) started: Instant,
     pub(crate) pool: Option<Arc<dyn Pool>>,
@@ -50,7 +52,7 @@ pub struct ApiShared {
     pub(crate) payload_validators: Arc<PayloadValidatorCache>,
     rule_cache: Arc<RuleCache>,
     relay_catalog: Arc<RelayCatalog>,
-    indexes: Option<Arc<Indexes>>,
+    pub(crate) indexes: Option<Arc<Indexes>>,
     question_slots: Arc<QuestionSlots>,
     limits_by_address: Arc<LimitsByAddress>,
     wrong_tokens: Arc<WrongTokens>,
@@ -62,6 +64,7 @@ impl ApiShared {
         let (payload_validators, rule_cache) = (Arc::default(), Arc::default());
         let catalog = RelayCatalog::new(Arc::clone(&payload_validators), Arc::clone(&rule_cache));
         ApiShared {
+            counters: Counters::default(),
             metrics: Arc::new(Metrics::default()),
             started: Instant::now(),
             pool: None,
@@ -139,6 +142,7 @@ pub(crate) struct App {
     pub(crate) authorizer: Authorizer,
     pub(crate) denial_check: DenialCheck,
     pub(crate) callers: Callers,
+    pub(crate) counters: Counters,
     pub(crate) jwt_callers: JwtCallers,
     pub(crate) refusal_log: RefusalLog,
     pub(crate) relay_callers: RelayCallers,
@@ -167,6 +171,7 @@ impl App {
             authorizer: Authorizer::new(&config.http),
             denial_check: DenialCheck::default(),
             callers: Callers::default(),
+            counters: shared.counters.clone(),
             jwt_callers: JwtCallers::new(config.delivery.networks.proxy().cloned()),
             refusal_log: RefusalLog::default(),
             relay_callers: RelayCallers::new(config.http.token.is_some()),

@@ -54,9 +54,9 @@ pub(crate) enum Action {
     ReadCatalog,
     /// Register event types.
     ChangeCatalog,
-    /// Read webhooks and their deliveries.
+    /// Read webhooks, their deliveries, and counters.
     ReadWebhooks,
-    /// Change webhooks and their deliveries.
+    /// Change webhooks, their deliveries, and counters.
     ChangeWebhooks,
     /// Read the servers, settings, and digests of the whole history.
     ReadServers,

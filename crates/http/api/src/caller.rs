@@ -131,6 +131,14 @@ impl Caller {
         self.identity.grants.has_right(right, level)
     }
 
+    /// Whether the caller has all policies of the creator of a webhook or counter.
+    pub(crate) fn is_in_team_of(&self, creator: Option<&Creator>) -> bool {
+        let Some(own) = &self.identity.creator else {
+            return true;
+        };
+        creator.is_some_and(|it| it.policies.iter().all(|name| own.policies.contains(name)))
+    }
+
     /// Limits a filter to the events that the caller may see.
     pub(crate) fn limit(&self, filter: Filter) -> Filter {
         let grants = self.grants();

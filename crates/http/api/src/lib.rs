@@ -14,6 +14,7 @@
 //! /v1/snapshot                      snapshot           Timeline
 //! /v1/catalog                       catalog            Timeline
 //! /v1/webhooks, /v1/deliveries      webhooks           Timeline
+//! /v1/counters                      counters           Timeline
 //! /v1/servers, /v1/addresses        servers            Timeline
 //! /v1/audit/denied                  audit_log          Timeline
 //! /v1/tokens                        tokens             Timeline
@@ -47,6 +48,7 @@ mod catalog;
 mod config;
 mod connection;
 mod cors;
+mod counters;
 mod current_rules;
 mod digests;
 mod endless_response;
@@ -118,6 +120,7 @@ pub use backend::Backend;
 pub use caller::{RESERVED_TOPIC_CODE, reserved_topic_reason};
 pub use config::{ApiConfig, ClientShare, HttpConfig, PublishConfig, StateConfig, StreamConfig};
 pub use cors::{Origin, OriginError};
+pub use counters::CounterTask;
 pub use gluster_event::gluster_event;
 pub use gluster_settings::{GLUSTER_DENIED_HEADER, GLUSTER_SETTINGS};
 pub use openapi::openapi;

@@ -10,6 +10,8 @@ use tidings_event::Index;
 
 use crate::app::App;
 use crate::backend::Backend;
+use crate::caller::Caller;
+use crate::counters;
 use crate::error::ApiError;
 use crate::metrics::{Exposition, MetricsFormat, label};
 use crate::timeline::{PeersStatus, Timeline, TimelineStatus};
@@ -18,6 +20,7 @@ use crate::webhook_metrics;
 /// `GET /v1/metrics`.
 pub(crate) async fn metrics(
     State(app): State<Arc<App>>,
+    caller: Caller,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
     let format = MetricsFormat::accepted(&headers);
@@ -30,6 +33,7 @@ pub(crate) async fn metrics(
             agent_metrics(&app, status.newest, is_ready, &mut text);
             timeline_metrics(&**timeline, &status, &mut text);
             text = webhook_metrics::render(timeline.state(), text).await?;
+            text = counters::render_metrics(&app, timeline, caller, text).await?;
             Vec::new()
         }
         Backend::Relay(upstream) => {

@@ -7,6 +7,7 @@ mod access;
 mod applications;
 mod catalog;
 mod common;
+mod counters;
 mod events;
 mod gluster;
 mod history;
@@ -54,6 +55,7 @@ fn describe() -> Value {
             gluster::paths(),
             catalog::paths(),
             webhooks::paths(),
+            counters::paths(),
             servers::paths(),
             snapshot::paths(),
             applications::paths(),
@@ -75,6 +77,7 @@ fn describe() -> Value {
                 gluster::schemas(),
                 catalog::schemas(),
                 webhooks::schemas(),
+                counters::schemas(),
                 servers::schemas(),
                 snapshot::schemas(),
                 applications::schemas(),

@@ -9,9 +9,9 @@ use crate::app::App;
 use crate::audit_log::{self, DENIED_PATH};
 use crate::auth::Action;
 use crate::{
-    applications, catalog, digests, gluster_rest, gluster_settings, history, history_chain,
-    issuers, metrics_route, nomad_api, policies, publish, reporters, servers, snapshot, state,
-    state_at, state_topics, status, stream, tokens, user_events, webhooks,
+    applications, catalog, counters, digests, gluster_rest, gluster_settings, history,
+    history_chain, issuers, metrics_route, nomad_api, policies, publish, reporters, servers,
+    snapshot, state, state_at, state_topics, status, stream, tokens, user_events, webhooks,
 };
 
 /// The only path whose errors have Nomad's format.
@@ -310,6 +310,27 @@ pub(crate) fn table() -> Vec<Route> {
         route(Method::GET, "/v1/deliveries", Action::ReadWebhooks, || {
             get(webhooks::deliveries)
         }),
+        route(Method::GET, "/v1/counters", Action::ReadWebhooks, || {
+            get(counters::list)
+        }),
+        route(
+            Method::GET,
+            "/v1/counters/{name}",
+            Action::ReadWebhooks,
+            || get(counters::get),
+        ),
+        route(
+            Method::PUT,
+            "/v1/counters/{name}",
+            Action::ChangeWebhooks,
+            || put(counters::put),
+        ),
+        route(
+            Method::DELETE,
+            "/v1/counters/{name}",
+            Action::ChangeWebhooks,
+            || delete(counters::delete),
+        ),
         route(
             Method::GET,
             "/v1/gluster/settings",

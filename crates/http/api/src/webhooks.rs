@@ -521,14 +521,7 @@ async fn run_test(
 /// Whether the caller may see and change the webhook: teams that share a server do not see each other's. Callers with
 /// the right to read access rules see all.
 fn is_visible(caller: &Caller, webhook: &Webhook) -> bool {
-    let Some(own) = &caller.identity().creator else {
-        return true;
-    };
-    let is_of_team = |creator: &Creator| {
-        let mut policies = creator.policies.iter();
-        policies.all(|policy| own.policies.contains(policy))
-    };
-    caller.has_right(Right::Access, Level::Read) || webhook.creator.as_ref().is_some_and(is_of_team)
+    caller.has_right(Right::Access, Level::Read) || caller.is_in_team_of(webhook.creator.as_ref())
 }
 
 /// The first webhook that the caller may see, from this name on.

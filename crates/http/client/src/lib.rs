@@ -34,6 +34,7 @@ mod catalog;
 mod client;
 mod config;
 mod count;
+mod counters;
 mod described_event;
 mod diff;
 mod digests;

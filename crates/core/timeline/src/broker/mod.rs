@@ -26,7 +26,7 @@ use tokio::sync::{Notify, Semaphore};
 
 use crate::{FrameBatch, HistoryReader};
 use readable_history::ReadableHistory;
-use ring::Ring;
+use ring::{Ring, RingRead};
 use router::{Notifier, Router};
 pub use subscription::{FrameChunk, Subscription, SubscriptionError};
 pub use turn::{Turn, Turns};
@@ -181,6 +181,16 @@ impl Broker {
     /// Reads frames that are no longer in memory.
     pub fn history(&self) -> Arc<dyn HistoryReader> {
         Arc::clone(&self.history)
+    }
+
+    /// The batches in memory from the one with frame `from` on, until they reach `bytes_max`; `None` if that frame is
+    /// only on disk. For readers that poll instead of subscribing. Payloads are as stored.
+    pub fn batches(&self, from: Index, bytes_max: usize) -> Option<Vec<Arc<FrameBatch>>> {
+        match self.ring.read(from, bytes_max) {
+            RingRead::Batches(batches) => Some(batches),
+            RingRead::CaughtUp => Some(Vec::new()),
+            RingRead::Evicted => None,
+        }
     }
 
     /// Subscribes to all frames from `from` on that match the filter.

@@ -6,8 +6,9 @@ use super::operation::{freshness_parameters, json_error};
 use crate::routes::{NOMAD_STREAM_PATH, needs_server, table};
 
 /// Paths whose `GET` reads the replicated state.
-const STATE_READERS: [&str; 6] = [
+const STATE_READERS: [&str; 7] = [
     "/v1/catalog",
+    "/v1/counters",
     "/v1/deliveries",
     "/v1/events/{index}",
     "/v1/gluster/settings",

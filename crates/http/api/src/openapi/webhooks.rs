@@ -289,8 +289,8 @@ fn webhook() -> Value {
         "properties": properties })
 }
 
-fn owner() -> Value {
-    json!({ "type": "object", "description": "The caller with whose permissions the webhook reads events.",
+pub(super) fn owner() -> Value {
+    json!({ "type": "object", "description": "The caller with whose permissions the webhook or counter reads events.",
         "properties": {
             "Kind": { "type": "string", "enum": ["agents", "token", "application", "issuer", "anonymous", "unknown"] },
             "Accessor": { "type": "string", "description": "As Publisher of events. Empty for agents and unknown." },

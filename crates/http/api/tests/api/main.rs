@@ -5,6 +5,7 @@
 
 mod access;
 mod catalog;
+mod counters;
 mod described_api;
 mod digests;
 mod gluster_rest;

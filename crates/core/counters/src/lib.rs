@@ -1,0 +1,34 @@
+//! Counts the events of a timeline for metrics: all of them by topic, type and severity, and those that users select
+//! with counters.
+//!
+//! ```text
+//! records counter/NAME ──▶ RunningCounter ◀── history search: the last events before the start
+//!                             ▲       │
+//! broker, or disk ──▶ Counting        └── the leader writes ──▶ records counter-checkpoint/NAME
+//!                             ▼
+//!                        EventTotals                Counters::report ──▶ /v1/metrics, /v1/counters
+//! ```
+//!
+//! Every server counts for itself, from zero at its start, as Prometheus expects. [`Counters`] polls the broker in large
+//! batches, so publishing neither wakes it for each frame nor waits for it.
+
+mod checkpoint;
+mod counters;
+mod counting;
+mod definition;
+mod event_totals;
+mod labels;
+mod recent_objects;
+mod report;
+mod running_counter;
+mod source;
+mod stored_counter;
+mod tally;
+
+pub use counters::Counters;
+pub use definition::{CounterDefinition, CounterError};
+pub use event_totals::EVENT_KINDS_MAX;
+pub use report::{CounterReport, GroupReport, KindReport, Report};
+pub use source::CounterSource;
+pub use stored_counter::{COUNTERS_MAX, StoredCounter};
+pub use tally::{ALL_GROUPS_MAX, GROUPS_MAX};
