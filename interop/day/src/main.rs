@@ -1,7 +1,7 @@
 //! `cargo xtask day`: a day in a cluster, as a test.
 //!
 //! ```text
-//!  publishers ──▶ three servers and a relay ◀── users: streams, pages, rates, state, webhooks, tokens
+//!  publishers ──▶ three servers and a relay ◀── users: streams, history, counts, diffs, state, webhooks, tokens
 //!      │                     ▲                      │
 //!      ▼          monitor: health, memory           ▼
 //!    model ◀──────────────────────────────── compare every answer

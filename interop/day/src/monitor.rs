@@ -24,6 +24,7 @@ fn planned_bytes(agent: usize, events: u64) -> u64 {
     let (state, ids) = (MIB, 50 * events.min(1_000_000));
     let (ring, history_reads, queue) = (64 * MIB, 32 * MIB, 16 * MIB);
     let (indexes, read_buffers) = ((16 * events).min(64 * MIB), 29 * MIB);
+    let (index_cache, indexing_and_questions) = (64 * MIB, 48 * MIB);
     let (peer_messages, log_entries) = (64 * MIB, 32 * MIB);
     at_start
         + state
@@ -32,6 +33,8 @@ fn planned_bytes(agent: usize, events: u64) -> u64 {
         + history_reads
         + indexes
         + read_buffers
+        + index_cache
+        + indexing_and_questions
         + buffered_requests
         + queue
         + peer_messages

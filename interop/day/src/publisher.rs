@@ -17,7 +17,7 @@ use crate::day::{Day, now};
 /// Transactions in one request.
 const LINES_MAX: usize = 600;
 /// Entries of each team.
-const SERVICES: usize = 300;
+pub const SERVICES: usize = 300;
 
 /// The response to one line. It has neither field if a relay has spooled the transaction.
 #[derive(Deserialize)]

@@ -1,6 +1,6 @@
 //! What a user asks for, as parameters of a request and as a plain test of a fact.
 
-use tidings_generator::{Detail, Fact, JOBS, RARE_WORD, Random, Team, Topic, job_name};
+use tidings_generator::{Detail, Fact, JOBS, RARE_WORD, Random, Team, Topic, job_name, node_name};
 use url::form_urlencoded::Serializer;
 
 /// Parameters that select events.
@@ -13,7 +13,7 @@ pub struct Query {
     pub condition: Option<Condition>,
 }
 
-/// A search or a filter.
+/// A search, a filter or a severity.
 #[derive(Clone, Copy, Debug)]
 pub enum Condition {
     SearchWithoutMatch,
@@ -21,6 +21,18 @@ pub enum Condition {
     SearchPhrase,
     /// Events of a job, except its allocations.
     SearchJob(u16),
+    SearchWholeWord,
+    SearchValues,
+    SearchExact,
+    /// The rare word in the wrong case.
+    SearchCase,
+    /// Events about a node.
+    SearchNode(u16),
+    /// Allocations of a job, by their names.
+    SearchSubject(u16),
+    SearchErrors,
+    WarningOrWorse,
+    FilterFailedOfJob(u16),
     FilterWithoutMatch,
     FilterFailed,
     FilterVersionAbove(u16),
@@ -51,6 +63,15 @@ impl Query {
             Condition::SearchRareWord,
             Condition::SearchPhrase,
             Condition::SearchJob(job),
+            Condition::SearchWholeWord,
+            Condition::SearchValues,
+            Condition::SearchExact,
+            Condition::SearchCase,
+            Condition::SearchNode(random.below(100) as u16),
+            Condition::SearchSubject(job),
+            Condition::SearchErrors,
+            Condition::WarningOrWorse,
+            Condition::FilterFailedOfJob(job),
             Condition::FilterWithoutMatch,
             Condition::FilterFailed,
             Condition::FilterVersionAbove(random.below(20) as u16),
@@ -109,6 +130,23 @@ impl Condition {
             Condition::SearchRareWord => ("search", RARE_WORD.to_uppercase()),
             Condition::SearchPhrase => ("search", "\"connection refused\"".to_owned()),
             Condition::SearchJob(job) => ("search", format!("{} -topic:allocation", job_name(job))),
+            // It is a part of the key of all alerts, but a word only in the summary of most.
+            Condition::SearchWholeWord => ("search", "word:latency".to_owned()),
+            // It is a value in allocations, and the name of a field in jobs and nodes.
+            Condition::SearchValues => ("search", "value:driver".to_owned()),
+            Condition::SearchExact => ("search", "exact:OOM".to_owned()),
+            Condition::SearchCase => ("search", format!("case:{}", RARE_WORD.to_uppercase())),
+            Condition::SearchNode(node) => ("search", format!("node:{}", node_name(node))),
+            Condition::SearchSubject(job) => ("search", format!("subject:{}.app", job_name(job))),
+            Condition::SearchErrors => ("search", "severity:error".to_owned()),
+            Condition::WarningOrWorse => ("severity", "warning".to_owned()),
+            Condition::FilterFailedOfJob(job) => (
+                "filter",
+                format!(
+                    "Payload.Allocation.JobID == '{}' && Payload.Allocation.ClientStatus == 'failed'",
+                    job_name(job)
+                ),
+            ),
             Condition::FilterWithoutMatch => ("filter", "Payload.n < 0".to_owned()),
             Condition::FilterFailed => (
                 "filter",
@@ -128,16 +166,33 @@ impl Condition {
     pub fn expression(self) -> String {
         match self.parameter() {
             ("search", words) => format!("search('{words}')"),
+            ("severity", least) => format!("search('severity:{least}')"),
             (_, expression) => expression,
         }
     }
 
     fn holds(self, fact: &Fact) -> bool {
         match self {
-            Condition::SearchWithoutMatch | Condition::FilterWithoutMatch => false,
+            Condition::SearchWithoutMatch
+            | Condition::SearchCase
+            | Condition::FilterWithoutMatch => false,
             Condition::SearchRareWord => fact.detail == Detail::RareWord,
             Condition::SearchPhrase => fact.detail == Detail::ConnectionRefused,
             Condition::SearchJob(job) => fact.job == Some(job) && fact.topic != Topic::Allocation,
+            Condition::SearchWholeWord => {
+                fact.topic == Topic::Alert && fact.detail != Detail::RareWord
+            }
+            Condition::SearchValues => fact.topic == Topic::Allocation,
+            Condition::SearchExact => fact.detail == Detail::OutOfMemory,
+            Condition::SearchNode(node) => fact.node == Some(node),
+            Condition::SearchSubject(job) => {
+                (fact.topic, fact.job) == (Topic::Allocation, Some(job))
+            }
+            Condition::SearchErrors => severity(fact) == "error",
+            Condition::WarningOrWorse => severity(fact) != "info",
+            Condition::FilterFailedOfJob(job) => {
+                fact.job == Some(job) && Condition::FilterFailed.holds(fact)
+            }
             Condition::FilterFailed => {
                 matches!(fact.detail, Detail::OutOfMemory | Detail::ConnectionRefused)
             }
@@ -146,5 +201,14 @@ impl Condition {
             }
             Condition::FilterTopics => matches!(fact.topic, Topic::Alert | Topic::Service),
         }
+    }
+}
+
+/// The severity that rules derive for an event, or that an alert states.
+pub fn severity(fact: &Fact) -> &'static str {
+    match (fact.topic, fact.detail) {
+        (_, Detail::OutOfMemory | Detail::ConnectionRefused | Detail::NodeDown) => "error",
+        (Topic::Alert, _) => "warning",
+        _ => "info",
     }
 }

@@ -255,7 +255,7 @@ impl Generator {
             node: None,
             detail,
             payload: format!(
-                r#"{{"Labels":{{"job":"{name}","severity":"warning"}},"Summary":"{summary} – für {name}","Value":{value}}}"#
+                r#"{{"Labels":{{"job":"{name}"}},"Severity":"warning","Summary":"{summary} – für {name}","Value":{value}}}"#
             ),
         };
         ["AlertFiring", "AlertResolved"].map(alert).into()

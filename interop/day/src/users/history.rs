@@ -17,6 +17,7 @@ struct Page<'a> {
     newest: u64,
     from: u64,
     to: u64,
+    more: bool,
     #[serde(borrow)]
     frames: Vec<Frame<'a>>,
 }
@@ -55,4 +56,53 @@ pub fn pages(visit: &Visit<'_>, mut random: Random) -> Result<usize> {
         index = Some(if is_forward { to } else { from });
     }
     Ok(compared)
+}
+
+/// Reads all events of a range of time, forwards or backwards. Some of them were published up to an hour late.
+pub fn range(visit: &Visit<'_>, mut random: Random) -> Result<usize> {
+    let (day, newest) = (visit.day, visit.newest_everywhere()?);
+    let times = visit.past_times(&mut random, 3_600);
+    let (is_forward, limit) = (random.percent(50), 50 + random.skewed_below(950));
+    let target = format!(
+        "/v1/history?{}&since={}&until={}&limit={limit}",
+        visit.query.parameters(),
+        rfc3339(times.start),
+        rfc3339(times.end)
+    );
+    let (direction, mut index) = if is_forward {
+        ("after", 0)
+    } else {
+        ("before", newest + 1)
+    };
+    let mut pages = Vec::new();
+    loop {
+        let response = visit.get(&format!("{target}&{direction}={index}"))?;
+        let page: Page<'_> = serde_json::from_slice(&response.body)?;
+        let events = page.frames.iter().flat_map(|frame| &frame.events);
+        pages.push(wire::received(events, &day.cluster, visit.caller)?);
+        let next = if is_forward { page.to } else { page.from };
+        if !page.more || (is_forward && next >= newest) {
+            break;
+        }
+        ensure!(
+            next != index,
+            "{target}&{direction}={index} searched no frame"
+        );
+        index = next;
+    }
+    if !is_forward {
+        pages.reverse();
+    }
+    let mut received = pages.concat();
+    received.retain(|(index, _)| *index <= newest);
+
+    day.await_model()?;
+    let model = day.model.read();
+    let in_range = model
+        .events(1..=newest)
+        .filter(|(_, fact)| times.contains(&fact.time));
+    let selected = in_range.filter(|(_, fact)| visit.query.selects(visit.caller, fact));
+    let expected: Vec<_> = selected.map(|(index, fact)| (index, fact.digest)).collect();
+    compare(&expected, &received).with_context(|| format!("{target}, pages with {direction}"))?;
+    Ok(received.len())
 }

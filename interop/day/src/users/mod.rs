@@ -1,6 +1,8 @@
 //! What people do with the timeline while events arrive.
 
 mod connection;
+mod counts;
+mod diffs;
 mod history;
 mod nomad;
 mod rates;
@@ -9,13 +11,14 @@ mod streams;
 mod tokens;
 mod webhooks;
 
+use std::ops::Range;
 use std::thread::sleep;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use tidings_generator::{Random, Team, Topic};
+use tidings_generator::{DAY_SECONDS, Random, Team, Topic};
 
-use crate::cluster::{RELAY, SERVERS, name};
+use crate::cluster::{RELAY, SERVERS, name, wait_for};
 use crate::day::Day;
 use crate::query::Query;
 
@@ -31,7 +34,7 @@ struct Action {
     run: fn(&Visit<'_>, Random) -> Result<usize>,
 }
 
-const ACTIONS: [Action; 9] = [
+const ACTIONS: [Action; 13] = [
     Action {
         name: "stream",
         weight: 8,
@@ -48,6 +51,21 @@ const ACTIONS: [Action; 9] = [
         run: history::pages,
     },
     Action {
+        name: "history, range of time",
+        weight: 3,
+        run: history::range,
+    },
+    Action {
+        name: "count",
+        weight: 3,
+        run: counts::count,
+    },
+    Action {
+        name: "diff",
+        weight: 1,
+        run: diffs::job,
+    },
+    Action {
         name: "rates",
         weight: 2,
         run: rates::count,
@@ -56,6 +74,11 @@ const ACTIONS: [Action; 9] = [
         name: "state",
         weight: 2,
         run: state::list,
+    },
+    Action {
+        name: "state in the past",
+        weight: 1,
+        run: state::in_the_past,
     },
     Action {
         name: "Nomad's services",
@@ -179,6 +202,34 @@ impl Visit<'_> {
             false => random.below(newest as usize),
         };
         newest - back as u64
+    }
+
+    /// A range of at most `seconds_max` that begins in the part of the day that is published.
+    fn past_times(&self, random: &mut Random, seconds_max: usize) -> Range<u32> {
+        let day = self.day;
+        let passed = u64::from(DAY_SECONDS) * day.published() / day.events;
+        let since = day.start + random.below(passed as usize) as u32;
+        let until = since + 1 + random.skewed_below(seconds_max) as u32;
+        since..until.min(day.start + DAY_SECONDS)
+    }
+
+    /// A frame that all servers have, and keep after a restart.
+    fn newest_everywhere(&self) -> Result<u64> {
+        let newest = self.day.model.read().newest();
+        for server in 0..SERVERS {
+            wait_for("a server to catch up", || {
+                let status = self
+                    .day
+                    .cluster
+                    .get(server, Team::Platform, "/v1/status")?
+                    .json()?;
+                let has = status["Timeline"]["Newest"]
+                    .as_u64()
+                    .context("no newest frame")?;
+                Ok((has >= newest).then_some(()))
+            })?;
+        }
+        Ok(newest)
     }
 
     /// Sends `GET`, which must succeed.

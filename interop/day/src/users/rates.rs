@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use serde::Deserialize;
-use tidings_generator::{DAY_SECONDS, Random, Team, Topic, rfc3339};
+use tidings_generator::{DAY_SECONDS, Random, Topic, rfc3339};
 
 use super::Visit;
-use crate::cluster::{SERVERS, wait_for};
 
 const STEPS: usize = 20;
 /// Requests until a step is exact. With each, the server reads the times of more events.
@@ -70,7 +69,7 @@ fn compare(
     };
 
     // The response counts at least the frames that every server has now, and at most those that exist afterwards.
-    let at_least = counts_up_to(newest_everywhere(visit)?);
+    let at_least = counts_up_to(visit.newest_everywhere()?);
     let (start, end) = (rfc3339(from), rfc3339(from + step * STEPS as u32));
     let target = format!(
         "/v1/history/rates?{}&step={step}s&from={start}&to={end}",
@@ -114,23 +113,4 @@ fn compare(
         }
     }
     Ok(compared)
-}
-
-/// A frame that all servers have, and keep after a restart.
-fn newest_everywhere(visit: &Visit<'_>) -> Result<u64> {
-    let newest = visit.day.model.read().newest();
-    for server in 0..SERVERS {
-        wait_for("a server to catch up", || {
-            let status = visit
-                .day
-                .cluster
-                .get(server, Team::Platform, "/v1/status")?
-                .json()?;
-            let has = status["Timeline"]["Newest"]
-                .as_u64()
-                .context("no newest frame")?;
-            Ok((has >= newest).then_some(()))
-        })?;
-    }
-    Ok(newest)
 }

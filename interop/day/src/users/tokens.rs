@@ -90,7 +90,7 @@ pub fn read_other_team(visit: &Visit<'_>, _: Random) -> Result<usize> {
     } else {
         403
     };
-    let paths = ["history", "history/rates", "state/Service"];
+    let paths = ["history", "history/count", "history/rates", "state/Service"];
     for path in paths {
         let target = format!("/v1/{path}?namespace={}&topic=Alert", other.namespace());
         let status = visit
