@@ -107,6 +107,25 @@ fn history_and_stream_select_exactly_and_end() {
 }
 
 #[test]
+fn sentences_come_from_registered_rules() {
+    let data = tempfile::tempdir().unwrap();
+    let agent = Agent::start(data.path());
+    let rules = ["--severity", "error", "--title", "Backup of {db}: failed"];
+    agent.ok(&[&["catalog", "register", "Backup", "Ended"], &rules[..]].concat());
+    agent.ok(&[
+        "publish",
+        "Backup",
+        "Ended",
+        "--payload",
+        r#"{"db":"orders"}"#,
+    ]);
+    for verb in ["history", "stream"] {
+        let line = agent.ok(&[verb, "--severity", "error", "--until", "now"]);
+        assert!(line.ends_with(" Backup of orders: failed\n"), "{line}");
+    }
+}
+
+#[test]
 fn count_groups_by_fields_and_steps() {
     let data = tempfile::tempdir().unwrap();
     let agent = agent_with_allocations(data.path());
