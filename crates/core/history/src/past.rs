@@ -64,7 +64,7 @@ pub(crate) fn scan_events(
     mut each: impl FnMut(&EventView<'_>) -> ControlFlow<()>,
 ) -> Result<Searched, HistoryError> {
     walk.read_lines(&mut |line| {
-        let Ok(frame) = FrameView::parse(line) else {
+        let Ok(frame) = FrameView::parse_stored(line) else {
             return Next::Continue;
         };
         let mut events = frame.events().iter().filter(|it| question.matches(it));

@@ -8,7 +8,7 @@ use foldhash::fast::RandomState;
 use tidings_event::{GroupField, Index};
 
 use super::table::{Grouping, Steps, Table};
-use crate::index::{Column, FrameColumn, PartReader, Plan, Shape, Unusable};
+use crate::index::{Chunk, Column, FrameColumn, PartReader, Plan, Shape, Unusable};
 
 /// Up to this many combinations of group, node and step are counted in an array; more in a hash table.
 const DENSE_CELLS_MAX: u64 = 1 << 17;
@@ -95,6 +95,7 @@ impl ColumnCount {
     /// Adds the events of the frames before `end` to the table.
     pub(super) fn add_before(mut self, end: Index, grouping: &Grouping, table: &mut Table) {
         self.events.remove_range(self.frames.first_event(end)..);
+        // Without steps, every event counts as at the part's first second.
         let steps = grouping.steps.unwrap_or(Steps {
             seconds: 1,
             origin: self.seconds.start,
@@ -144,15 +145,19 @@ impl ColumnCount {
         let first_step = steps.of_second(self.seconds.start);
         // Most events are in the same step as the one before, which saves a division.
         let (mut step, mut seconds) = (0, 0..0);
-        for event in self.events.ones() {
-            let second = self.seconds.start + self.times.get(event) as i64;
-            if !seconds.contains(&second) {
-                let number = steps.of_second(second);
-                seconds = steps.first_second(number)..steps.first_second(number + 1);
-                step = (number - first_step) as u64;
+        for chunk in Chunk::all_of(&self.events) {
+            let [times, shapes, node_numbers] =
+                [&self.times, &self.shapes, &self.nodes].map(|it| it.decode(chunk));
+            for at in chunk.places() {
+                let second = self.seconds.start + times[at] as i64;
+                if !seconds.contains(&second) {
+                    let number = steps.of_second(second);
+                    seconds = steps.first_second(number)..steps.first_second(number + 1);
+                    step = (number - first_step) as u64;
+                }
+                let kind = self.kind_of_shape[shapes[at] as usize];
+                each(step, u64::from(kind) * nodes + node_numbers[at]);
             }
-            let kind = self.kind_of_shape[self.shapes.get(event) as usize];
-            each(step, u64::from(kind) * nodes + self.nodes.get(event));
         }
     }
 }

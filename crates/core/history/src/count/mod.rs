@@ -78,7 +78,7 @@ fn add_line(
     line: &[u8],
     values: &mut Vec<u8>,
 ) {
-    let Ok(frame) = FrameView::parse(line) else {
+    let Ok(frame) = FrameView::parse_stored(line) else {
         return;
     };
     for event in frame.events().iter().filter(|it| question.matches(it)) {

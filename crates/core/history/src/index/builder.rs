@@ -115,7 +115,7 @@ impl<'a> PartBuilder<'a> {
     pub(super) fn push(&mut self, stored: &[u8]) -> Result<(), FrameError> {
         let readable = tidings_event::make_readable(stored);
         self.header.is_readable &= readable.is_none();
-        let frame = FrameView::parse(readable.as_deref().unwrap_or(stored))?;
+        let frame = FrameView::parse_stored(readable.as_deref().unwrap_or(stored))?;
         for event in frame.events() {
             self.push_event(event);
         }

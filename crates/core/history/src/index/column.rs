@@ -4,6 +4,17 @@ use bytes::Bytes;
 use fixedbitset::FixedBitSet;
 use tidings_event::Index;
 
+/// Loops over many events decode columns in chunks of this size, which is that of a word of a bit set.
+const CHUNK_EVENTS: usize = usize::BITS as usize;
+
+/// Consecutive events, of which a set has at least one.
+#[derive(Clone, Copy)]
+pub(crate) struct Chunk {
+    /// The number of its word in bit sets.
+    pub(super) word: usize,
+    bits: usize,
+}
+
 /// Numbers of equal width: 0, 1, 2, 4 or 8 bytes, little-endian. The default has only zeros.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Column {
@@ -42,15 +53,62 @@ impl Column {
         }
     }
 
-    #[inline]
-    pub(crate) fn get(&self, event: usize) -> u64 {
-        match self.width {
-            0 => 0,
-            1 => u64::from(self.bytes[event]),
-            2 => u64::from(u16::from_le_bytes(self.bytes.as_chunks().0[event])),
-            4 => u64::from(u32::from_le_bytes(self.bytes.as_chunks().0[event])),
-            _ => u64::from_le_bytes(self.bytes.as_chunks().0[event]),
+    fn get(&self, event: usize) -> u64 {
+        let mut number = [0; 8];
+        number[..self.width].copy_from_slice(&self.bytes[event * self.width..][..self.width]);
+        u64::from_le_bytes(number)
+    }
+
+    /// The numbers of all events of a chunk.
+    pub(crate) fn decode(&self, chunk: Chunk) -> [u64; CHUNK_EVENTS] {
+        fn widen<const WIDTH: usize>(bytes: &[u8], numbers: &mut [u64]) {
+            for (number, bytes) in numbers.iter_mut().zip(bytes.as_chunks::<WIDTH>().0) {
+                let mut wide = [0; 8];
+                wide[..WIDTH].copy_from_slice(bytes);
+                *number = u64::from_le_bytes(wide);
+            }
         }
+        let bytes = &self.bytes[chunk.word * CHUNK_EVENTS * self.width..];
+        let mut numbers = [0; CHUNK_EVENTS];
+        match self.width {
+            0 => {}
+            1 => widen::<1>(bytes, &mut numbers),
+            2 => widen::<2>(bytes, &mut numbers),
+            4 => widen::<4>(bytes, &mut numbers),
+            _ => widen::<8>(bytes, &mut numbers),
+        }
+        numbers
+    }
+}
+
+impl Chunk {
+    /// The chunks that have events of a set.
+    pub(crate) fn all_of(events: &FixedBitSet) -> impl Iterator<Item = Chunk> {
+        let words = events.as_slice().iter().enumerate();
+        (words.filter(|(_, bits)| **bits != 0)).map(|(word, &bits)| Chunk { word, bits })
+    }
+
+    /// The places in this chunk of the set's events.
+    #[inline]
+    pub(crate) fn places(self) -> impl Iterator<Item = usize> {
+        let mut bits = self.bits;
+        std::iter::from_fn(move || {
+            let place = (bits != 0).then(|| bits.trailing_zeros() as usize % CHUNK_EVENTS)?;
+            bits &= bits - 1;
+            Some(place)
+        })
+    }
+
+    pub(super) fn first_event(self) -> usize {
+        self.word * CHUNK_EVENTS
+    }
+
+    /// The word with those of the set's events for whose place `is_wanted` is true.
+    #[inline]
+    pub(super) fn retain(self, mut is_wanted: impl FnMut(usize) -> bool) -> usize {
+        (self.places()).fold(0, |bits, place| {
+            bits | usize::from(is_wanted(place)) << place
+        })
     }
 }
 
@@ -74,7 +132,18 @@ impl FrameColumn {
 
     /// The frames of these events, in ascending order.
     pub(crate) fn frames_of(&self, events: &FixedBitSet) -> Vec<Index> {
-        let mut frames: Vec<Index> = events.ones().map(|it| self.frame_of(it)).collect();
+        let mut frames = Vec::with_capacity(events.count_ones(..));
+        for chunk in Chunk::all_of(events) {
+            let (first, surplus) = (
+                self.first.get() + chunk.first_event() as u64,
+                self.surplus.decode(chunk),
+            );
+            frames.extend(
+                chunk
+                    .places()
+                    .map(|at| Index(first + at as u64 - surplus[at])),
+            );
+        }
         frames.dedup();
         frames
     }

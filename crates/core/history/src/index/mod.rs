@@ -40,7 +40,7 @@ mod tests;
 mod tokens;
 mod verify;
 
-pub(crate) use column::{Column, FrameColumn};
+pub(crate) use column::{Chunk, Column, FrameColumn};
 pub use indexer::Indexer;
 pub use indexes::{IndexConfig, IndexStatus, Indexes};
 pub(crate) use part::{Parts, Unusable};

@@ -26,6 +26,12 @@ pub(super) enum Match {
     Yes,
 }
 
+impl From<bool> for Match {
+    fn from(is_met: bool) -> Match {
+        if is_met { Match::Yes } else { Match::No }
+    }
+}
+
 impl<'a> Plan<'a> {
     pub(crate) fn new(question: &'a Question) -> Plan<'a> {
         Plan {
@@ -53,17 +59,13 @@ impl<'a> Plan<'a> {
 
     /// Whether the caller may see the events of this shape's topic and namespace.
     pub(super) fn visibility(&self, shape: &Shape) -> Match {
-        match self.filter.shows_topic(&shape.namespace, &shape.topic) {
-            Some(true) => Match::Yes,
-            Some(false) => Match::No,
-            None => Match::Maybe,
-        }
+        let is_shown = self.filter.shows_topic(&shape.namespace, &shape.topic);
+        is_shown.map_or(Match::Maybe, Match::from)
     }
 }
 
 /// Whether the events of a shape meet a condition.
 pub(super) fn shape_match(condition: &Condition, shape: &Shape) -> Match {
-    let exactly = |is_met| if is_met { Match::Yes } else { Match::No };
     let text_of = |attribute: &Attribute| match attribute {
         Attribute::Namespace => Some(&shape.namespace),
         Attribute::Topic => Some(&shape.topic),
@@ -84,12 +86,12 @@ pub(super) fn shape_match(condition: &Condition, shape: &Shape) -> Match {
             Match::Yes => Match::No,
         },
         Condition::Is(attribute, text) => {
-            text_of(attribute).map_or(Match::Maybe, |it| exactly(it == text))
+            text_of(attribute).map_or(Match::Maybe, |it| Match::from(it == text))
         }
         Condition::Contains(attribute, needle) => {
-            text_of(attribute).map_or(Match::Maybe, |it| exactly(needle.is_in(it)))
+            text_of(attribute).map_or(Match::Maybe, |it| Match::from(needle.is_in(it)))
         }
-        Condition::AtLeast(severity) => exactly(shape.severity() >= *severity),
+        Condition::AtLeast(severity) => Match::from(shape.severity() >= *severity),
         Condition::Unknown | Condition::Key(_) | Condition::Text(_) => Match::Maybe,
     }
 }

@@ -8,7 +8,7 @@ use fixedbitset::FixedBitSet;
 use memchr::memmem::Finder;
 use tidings_event::{Attribute, Condition, Index, Needle};
 
-use super::column::Column;
+use super::column::{Chunk, Column};
 use super::dictionary::{BLOCK_EVENTS, find_tokens, may_have};
 use super::ids::IdPattern;
 use super::keys;
@@ -178,7 +178,11 @@ impl Selector<'_> {
             Some(blocks) if blocks.is_clear() => {}
             Some(blocks) => {
                 let block_of = self.blocks()?;
-                found.extend(events.ones().filter(|it| blocks[block_of[*it] as usize]));
+                for chunk in Chunk::all_of(events) {
+                    let block_of = &block_of[chunk.first_event()..];
+                    found.as_mut_slice()[chunk.word] =
+                        chunk.retain(|at| blocks[block_of[at] as usize]);
+                }
             }
         }
         if let Some(pattern) = id_pattern {
@@ -264,32 +268,24 @@ impl Selector<'_> {
 
     /// Decides about each event by its shape and its second.
     fn divide(&self, events: &FixedBitSet) -> Result<Selection, Unusable> {
-        let (shapes, column) = self.shapes()?;
-        let mut matches = vec![None; shapes.shapes.len()];
+        let (mut possible, mut certain) = (events.clone(), events.clone());
+        self.restrict_by_shape(&mut possible, &mut certain, |shape| self.shape_match(shape))?;
         let (wanted, (earliest, latest)) = (&self.plan.micros, self.part.part.header.micros);
-        let times = match wanted.contains(&earliest) && wanted.contains(&latest) {
-            true => None,
-            false => Some(self.part.time_column()?),
-        };
-        let first_second = self.part.seconds().start;
-        let mut selection = Selection {
-            certain: FixedBitSet::with_capacity(events.len()),
-            uncertain: FixedBitSet::with_capacity(events.len()),
-        };
-        for event in events.ones() {
-            let shape = column.get(event) as usize;
-            let mut result =
-                *matches[shape].get_or_insert_with(|| self.shape_match(&shapes.shapes[shape]));
-            if let Some(times) = &times {
-                result = result.min(second_match(first_second + times.get(event) as i64, wanted));
-            }
-            match result {
-                Match::Yes => selection.certain.insert(event),
-                Match::Maybe => selection.uncertain.insert(event),
-                Match::No => {}
-            }
+        if !wanted.contains(&earliest) || !wanted.contains(&latest) {
+            let first_second = self.part.seconds().start;
+            let match_of = |second| second_match(first_second + second as i64, wanted);
+            restrict(
+                &mut possible,
+                &mut certain,
+                &self.part.time_column()?,
+                match_of,
+            );
         }
-        Ok(selection)
+        possible.difference_with(&certain);
+        Ok(Selection {
+            certain,
+            uncertain: possible,
+        })
     }
 
     fn shape_match(&self, shape: &Shape) -> Match {
@@ -309,14 +305,33 @@ impl Selector<'_> {
         events: &FixedBitSet,
         is_wanted: impl Fn(&Shape) -> bool,
     ) -> Result<FixedBitSet, Unusable> {
-        let (shapes, column) = self.shapes()?;
-        let mut known = vec![None; shapes.shapes.len()];
-        let mut wanted = FixedBitSet::with_capacity(events.len());
-        wanted.extend(events.ones().filter(|event| {
-            let shape = column.get(*event) as usize;
-            *known[shape].get_or_insert_with(|| is_wanted(&shapes.shapes[shape]))
-        }));
+        let (mut possible, mut wanted) = (events.clone(), events.clone());
+        self.restrict_by_shape(&mut possible, &mut wanted, |shape| {
+            Match::from(is_wanted(shape))
+        })?;
         Ok(wanted)
+    }
+
+    /// See [`restrict`].
+    fn restrict_by_shape(
+        &self,
+        possible: &mut FixedBitSet,
+        certain: &mut FixedBitSet,
+        match_of: impl Fn(&Shape) -> Match,
+    ) -> Result<(), Unusable> {
+        let (Shapes { shapes, .. }, column) =
+            self.shapes().map(|(shapes, column)| (&**shapes, column))?;
+        if possible.count_ones(..) < shapes.len() {
+            restrict(possible, certain, column, |shape| {
+                match_of(&shapes[shape as usize])
+            });
+            return Ok(());
+        }
+        let matches: Vec<Match> = shapes.iter().map(match_of).collect();
+        if matches.iter().any(|it| *it != Match::Yes) {
+            restrict(possible, certain, column, |shape| matches[shape as usize]);
+        }
+        Ok(())
     }
 
     fn shapes(&self) -> Result<&(Arc<Shapes>, Column), Unusable> {
@@ -338,13 +353,39 @@ impl Selector<'_> {
                 first_block += topic.blocks();
             }
             let topics: Vec<u32> = shapes.shapes.iter().map(|it| it.topic_number).collect();
-            let block_of = |event| {
-                let place = &mut places[topics[column.get(event) as usize] as usize];
-                *place += 1;
-                (*place - 1) / BLOCK_EVENTS
-            };
-            (0..self.part.events()).map(block_of).collect()
+            let mut all = FixedBitSet::with_capacity(self.part.events());
+            all.insert_range(..);
+            let mut blocks = Vec::with_capacity(all.len());
+            for chunk in Chunk::all_of(&all) {
+                let shapes = &column.decode(chunk)[..chunk.places().count()];
+                blocks.extend(shapes.iter().map(|shape| {
+                    let place = &mut places[topics[*shape as usize] as usize];
+                    *place += 1;
+                    (*place - 1) / BLOCK_EVENTS
+                }));
+            }
+            blocks
         }))
+    }
+}
+
+/// Removes the events that cannot match by their value in a column from `possible`, and those that need not from its
+/// subset `certain`.
+fn restrict(
+    possible: &mut FixedBitSet,
+    certain: &mut FixedBitSet,
+    column: &Column,
+    match_of: impl Fn(u64) -> Match,
+) {
+    for chunk in Chunk::all_of(&possible.clone()) {
+        let values = column.decode(chunk);
+        let mut is_certain = 0;
+        possible.as_mut_slice()[chunk.word] = chunk.retain(|at| {
+            let result = match_of(values[at]);
+            is_certain |= usize::from(result == Match::Yes) << at;
+            result != Match::No
+        });
+        certain.as_mut_slice()[chunk.word] &= is_certain;
     }
 }
 
