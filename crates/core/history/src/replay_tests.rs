@@ -173,7 +173,7 @@ impl Replay {
     ) -> BTreeMap<EntryName, Result<Arc<Entry>, UnknownVersion>> {
         let (mut listed, mut next) = (BTreeMap::new(), Some(name("", "")));
         while let Some(first) = next {
-            let bytes_max = if index.get() % 2 == 0 {
+            let bytes_max = if index.get().is_multiple_of(2) {
                 300
             } else {
                 usize::MAX
