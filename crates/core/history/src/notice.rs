@@ -13,7 +13,7 @@ use crate::question::{Order, Question};
 /// The newest events with the filter's fields that are examined.
 const EXAMINED_EVENTS_MAX: usize = 2_000;
 /// How long the examination may take.
-const EXAMINATION_TIME_MAX: Duration = Duration::from_millis(200);
+const EXAMINATION_TIME_MAX: Duration = Duration::from_millis(100);
 
 impl Past {
     /// Why the question's expression cannot be evaluated: it compares values of different types for an event, or no event

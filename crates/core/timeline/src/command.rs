@@ -856,8 +856,8 @@ mod tests {
         group
             .command(tag::PUBLISH, |bytes| {
                 bytes.extend_from_slice(&2_u32.to_le_bytes());
-                push_event(&with, &mut stamper, &limits, bytes)?;
-                push_event(&without, &mut stamper, &limits, bytes)
+                push_event(&with, IdMark::Published, &mut stamper, &limits, bytes)?;
+                push_event(&without, IdMark::Published, &mut stamper, &limits, bytes)
             })
             .unwrap();
         let batch = Batch {

@@ -105,7 +105,7 @@ impl Block {
     fn new(frames: Range<Index>, lines: &[u8]) -> Block {
         let mut times = Vec::new();
         for line in lines.split_inclusive(|&byte| byte == b'\n') {
-            if let Ok(frame) = FrameView::parse(line) {
+            if let Ok(frame) = FrameView::parse_stored(line) {
                 times.extend(frame.events().iter().map(|event| event.time()));
             }
         }

@@ -273,7 +273,7 @@ impl RateStep {
             |event: &&EventView<'_>| times.contains(&event.time()) && filter.matches(event);
         read_ranges(history, frames, bytes_max, digests, |line| {
             if filter.may_match(line)
-                && let Ok(frame) = FrameView::parse(line)
+                && let Ok(frame) = FrameView::parse_stored(line)
             {
                 let events = frame.events().iter().filter(wanted);
                 events.for_each(|event| self.add(&event.topic()));

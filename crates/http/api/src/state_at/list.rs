@@ -18,9 +18,9 @@ use crate::past_lists::PastLists;
 use crate::query_parameters::QueryParameters;
 use crate::state;
 
-/// Memory for the names that one pass over the history follows: about 390,000 with a UUID as key. Further names need
+/// Memory for the names that one pass over the history follows: about 100,000 with a UUID as key. Further names need
 /// further passes.
-const NAMES_BYTES_MAX: usize = 64 << 20;
+const NAMES_BYTES_MAX: usize = 16 << 20;
 /// Entries that are read at once while a filter is tested.
 const FILTERED_ENTRIES: usize = 1_000;
 /// Size from which `X-Tidings-Unknown-Keys` gets no further names. Proxies limit headers to a few kilobytes.
