@@ -1,4 +1,4 @@
-//! Runs the commands of `docs/getting-started.md` as typed, except that servers use free ports.
+//! Runs the commands of `docs/getting-started.md` and `docs/investigate.md` as typed, except that servers use free ports.
 
 use std::fs::File;
 use std::os::unix::process::CommandExt as _;
@@ -81,17 +81,24 @@ impl Reader {
             .env("TIDINGS_SERF_BIND", "127.0.0.1:0")
             .env("TIDINGS_SERF_RPC_ADDR", "127.0.0.1:0")
             .env("TMPDIR", folder)
+            .env("TIDINGS_NODE_NAME", "laptop")
+            .env("TZ", "UTC")
             .stdin(Stdio::null());
         command
+    }
+
+    /// Runs commands that end, and returns their standard output.
+    fn output(&self, block: &str) -> Result<String> {
+        let output = process::output(&mut self.shell(block))?;
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.success(), "{block}\nfailed: {stderr}");
+        Ok(String::from_utf8(output.stdout)?)
     }
 
     fn run(&mut self, block: &str) -> Result<()> {
         let last = block.trim_end().lines().last().unwrap_or_default();
         let Some((_, first_output)) = RUNNING.iter().find(|(command, _)| *command == last) else {
-            let output = process::output(&mut self.shell(block))?;
-            let stderr = String::from_utf8_lossy(&output.stderr);
-            ensure!(output.status.success(), "{block}\nfailed: {stderr}");
-            return Ok(());
+            return self.output(block).map(drop);
         };
         let is_agent = last.starts_with("tidings agent");
         if is_agent {
@@ -179,5 +186,47 @@ fn commands_of_getting_started_work_as_typed() -> Result<()> {
         }
     }
     ensure!(reader.running.len() == 1, "the page guards the server last");
+    Ok(())
+}
+
+/// The words of each line, without dates and times of day.
+fn words_without_times(output: &str) -> Vec<Vec<&str>> {
+    let is_time = |word: &str| {
+        let word = word.trim_start_matches('(');
+        word.starts_with(|first: char| first.is_ascii_digit()) && word.contains([':', '-'])
+    };
+    let lines = output.lines();
+    lines
+        .map(|line| {
+            line.split_whitespace()
+                .filter(|word| !is_time(word))
+                .collect()
+        })
+        .collect()
+}
+
+#[test]
+fn commands_of_the_investigation_print_what_the_page_shows() -> Result<()> {
+    installed_program("/usr/bin/curl")?;
+    let page = include_str!("../../docs/investigate.md");
+    let mut reader = Reader::new()?;
+    reader.run("tidings agent --dev")?;
+    let mut compared = 0;
+    for section in page.split("```sh\n").skip(1) {
+        let (commands, rest) = section.split_once("```\n").context("a block has no end")?;
+        let printed = reader.output(commands)?;
+        if let Some(rest) = rest.strip_prefix("\n```text\n") {
+            let (shown, _) = rest.split_once("```").context("a block has no end")?;
+            ensure!(
+                words_without_times(&printed) == words_without_times(shown),
+                "{commands}printed\n{printed}instead of\n{shown}"
+            );
+            compared += 1;
+        }
+    }
+    ensure!(
+        compared == blocks(page).count() - 1,
+        "only the first commands show no output"
+    );
     Ok(())
 }
