@@ -209,7 +209,11 @@ impl Visit<'_> {
         let day = self.day;
         let passed = u64::from(DAY_SECONDS) * day.published() / day.events;
         let since = day.start + random.below(passed as usize) as u32;
-        let until = since + 1 + random.skewed_below(seconds_max) as u32;
+        let seconds = match random.percent(50) {
+            true => random.skewed_below(seconds_max),
+            false => random.below(seconds_max),
+        };
+        let until = since + 1 + seconds as u32;
         since..until.min(day.start + DAY_SECONDS)
     }
 
