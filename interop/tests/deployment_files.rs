@@ -158,7 +158,8 @@ fn check_counters_of_event_alerts(cluster: &Cluster) -> Result<()> {
         read("docs/counters.md")?,
     );
     let relay = &cluster.relays[0];
-    let commands = manual.lines().filter(|line| line.starts_with("tidings "));
+    let blocks = manual.split("```sh\n").skip(1);
+    let commands = blocks.flat_map(|block| block.lines().take_while(|line| *line != "```"));
     for command in commands {
         assert!(
             !command.contains("counter add") || rules.contains(command),
