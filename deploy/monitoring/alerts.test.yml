@@ -32,6 +32,7 @@ tests:
       - { series: 'tidings_webhook_paused{job="tidings", instance="s1", webhook="ops"}', values: "0x60" }
       - { series: 'tidings_publish_overloaded_total{job="tidings", instance="s1"}', values: "7x60" }
       - { series: 'tidings_stream_damaged_total{job="tidings", instance="s1"}', values: "0x60" }
+      - { series: 'tidings_history_index_failing{job="tidings", instance="s1"}', values: "0x60" }
       - { series: 'tidings_peer_connections_refused_total{job="tidings", instance="s1"}', values: "7x60" }
       - { series: 'tidings_peer_messages_refused_total{job="tidings", instance="s1"}', values: "7x60" }
       - { series: 'tidings_recorder_dropped_total{job="tidings", instance="s1"}', values: "7x60" }
@@ -92,6 +93,7 @@ tests:
       - { series: 'tidings_webhook_paused{job="tidings", instance="s1", webhook="ops"}', values: "0x60" }
       - { series: 'tidings_publish_overloaded_total{job="tidings", instance="s1"}', values: "0+200x60" }
       - { series: 'tidings_stream_damaged_total{job="tidings", instance="s1"}', values: "0+200x60" }
+      - { series: 'tidings_history_index_failing{job="tidings", instance="s1"}', values: "1x60" }
       - { series: 'tidings_peer_connections_refused_total{job="tidings", instance="s1"}', values: "0+200x60" }
       - { series: 'tidings_peer_messages_refused_total{job="tidings", instance="s1"}', values: "0+200x60" }
       - { series: 'tidings_recorder_dropped_total{job="tidings", instance="s1"}', values: "0+200x60" }
@@ -137,6 +139,7 @@ tests:
           - { labels: '{alertname="TidingsPublishersRejected"}', value: 1 }
           - { labels: '{alertname="TidingsPublishSlow"}', value: 1 }
           - { labels: '{alertname="TidingsHistoryDamaged"}', value: 1 }
+          - { labels: '{alertname="TidingsIndexFailing"}', value: 1 }
           - { labels: '{alertname="TidingsPeersRejected"}', value: 1 }
           - { labels: '{alertname="TidingsPoolChangesLost"}', value: 1 }
           - { labels: '{alertname="TidingsGlusterEventsLost"}', value: 1 }

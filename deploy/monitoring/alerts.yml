@@ -96,6 +96,13 @@ groups:
         annotations:
           summary: "A part of the history on {{ $labels.instance }} is unreadable. Stop the agent and run `tidings verify --data-dir DIR`, which names the file and what to do."
 
+      - alert: TidingsIndexFailing
+        expr: tidings_history_index_failing == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot build an index of its history, so searches and counts are slow. Its log has the reason."
+
       - alert: TidingsPeersRejected
         expr: increase(tidings_peer_connections_refused_total[10m]) + increase(tidings_peer_messages_refused_total[10m]) > 0
         labels: { severity: warning }

@@ -24,7 +24,8 @@ fn planned_bytes(agent: usize, events: u64) -> u64 {
     let (state, ids) = (MIB, 50 * events.min(1_000_000));
     let (ring, history_reads, queue) = (64 * MIB, 32 * MIB, 16 * MIB);
     let (indexes, read_buffers) = ((16 * events).min(64 * MIB), 29 * MIB);
-    let (index_cache, indexing_and_questions) = (64 * MIB, 48 * MIB);
+    // The day's questions have few groups, and it has no counters.
+    let (index_cache, indexing, questions) = (64 * MIB, 40 * MIB, 10 * MIB);
     let (peer_messages, log_entries) = (64 * MIB, 32 * MIB);
     at_start
         + state
@@ -34,7 +35,8 @@ fn planned_bytes(agent: usize, events: u64) -> u64 {
         + indexes
         + read_buffers
         + index_cache
-        + indexing_and_questions
+        + indexing
+        + questions
         + buffered_requests
         + queue
         + peer_messages
