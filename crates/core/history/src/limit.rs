@@ -4,10 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// After this time, a question in the background gives way to other threads. Most are answered earlier.
+use parking_lot::Mutex;
+
+use crate::background::Turn;
+
+/// After this time, a question moves to the background. Most are answered earlier.
 const FOREGROUND_TIME: Duration = Duration::from_millis(5);
-/// Niceness of threads in the background. On a busy core they get a tenth of the time.
-const BACKGROUND_NICENESS: i32 = 10;
 
 /// How long a question may run. Clones are cancelled together.
 #[derive(Clone, Debug)]
@@ -15,8 +17,8 @@ pub struct Limit {
     began: Instant,
     time_max: Duration,
     is_cancelled: Arc<AtomicBool>,
-    /// Whether the thread has lowered its priority. `None` if it must not.
-    is_in_background: Option<Arc<AtomicBool>>,
+    /// Set if the question may move to the background. Has a turn once it is there.
+    turn: Option<Arc<Mutex<Option<Turn>>>>,
 }
 
 impl Limit {
@@ -26,7 +28,7 @@ impl Limit {
             began: Instant::now(),
             time_max,
             is_cancelled: Arc::default(),
-            is_in_background: None,
+            turn: None,
         }
     }
 
@@ -35,11 +37,11 @@ impl Limit {
         Limit::new(Duration::MAX)
     }
 
-    /// Lets a long question lower the priority of its thread. That cannot be undone, so the thread must end with the
-    /// question.
+    /// Lets a long question move to the background. That lowers the priority of its thread for good, so the thread must
+    /// end with the question.
     pub fn on_own_thread(self) -> Limit {
         Limit {
-            is_in_background: Some(Arc::default()),
+            turn: Some(Arc::default()),
             ..self
         }
     }
@@ -62,21 +64,12 @@ impl Limit {
         self.is_cancelled.load(Ordering::Relaxed) || self.began.elapsed() >= self.time_max
     }
 
-    /// Lets waiting threads run if the question is long. Called between reads.
+    /// Lets other threads run if the question is long. Called between reads.
     pub(crate) fn give_way(&self) {
-        if let Some(is_in_background) = &self.is_in_background
+        if let Some(turn) = &self.turn
             && self.began.elapsed() >= FOREGROUND_TIME
-            && !is_in_background.swap(true, Ordering::Relaxed)
         {
-            move_thread_to_background();
+            turn.lock().get_or_insert_with(Turn::take_first).renew();
         }
-    }
-}
-
-/// Lowers the priority of the calling thread. Only Linux has priorities for single threads.
-pub(crate) fn move_thread_to_background() {
-    if cfg!(target_os = "linux") {
-        // On Linux, this changes only the calling thread. If it fails, the work merely competes with publishers.
-        let _ = rustix::process::nice(BACKGROUND_NICENESS);
     }
 }

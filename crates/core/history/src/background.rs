@@ -1,0 +1,122 @@
+//! Keeps long questions and the indexer from delaying publishers.
+//!
+//! A low priority is not enough: the kernel lets a thread finish its time slice, which is longer than a publisher's
+//! request. So long questions also take turns on all cores but one.
+
+use std::sync::LazyLock;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use parking_lot::{Condvar, Mutex};
+
+/// Niceness of threads in the background. On a busy core they get a tenth of the time.
+const NICENESS: i32 = 10;
+/// How long a question runs before the next one does.
+const TURN_TIME: Duration = Duration::from_millis(10);
+
+static TURNS: LazyLock<Turns> = LazyLock::new(|| {
+    let cores = thread::available_parallelism().map_or(1, usize::from);
+    Turns::new(cores.saturating_sub(1).max(1) as u64)
+});
+
+/// A semaphore that admits threads in the order of their arrival.
+struct Turns {
+    tickets: Mutex<Tickets>,
+    changed: Condvar,
+}
+
+struct Tickets {
+    next: u64,
+    /// Tickets below this one may run.
+    admitted: u64,
+}
+
+/// The permission to use a core, until it is dropped.
+#[derive(Debug)]
+pub(crate) struct Turn {
+    began: Instant,
+}
+
+impl Turns {
+    fn new(at_once: u64) -> Turns {
+        Turns {
+            tickets: Mutex::new(Tickets {
+                next: 0,
+                admitted: at_once,
+            }),
+            changed: Condvar::new(),
+        }
+    }
+
+    fn acquire(&self) {
+        let mut tickets = self.tickets.lock();
+        let ticket = tickets.next;
+        tickets.next += 1;
+        (self.changed).wait_while(&mut tickets, |tickets| ticket >= tickets.admitted);
+    }
+
+    fn release(&self) {
+        self.tickets.lock().admitted += 1;
+        self.changed.notify_all();
+    }
+}
+
+impl Turn {
+    /// Lowers the priority of the calling thread, and waits for its first turn.
+    pub(crate) fn take_first() -> Turn {
+        lower_priority();
+        TURNS.acquire();
+        Turn {
+            began: Instant::now(),
+        }
+    }
+
+    /// If the turn is over, waits until the other questions have had theirs.
+    pub(crate) fn renew(&mut self) {
+        if self.began.elapsed() >= TURN_TIME {
+            TURNS.release();
+            TURNS.acquire();
+            self.began = Instant::now();
+        }
+    }
+}
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        TURNS.release();
+    }
+}
+
+/// Lowers the priority of the calling thread, which cannot be undone. Only Linux has priorities for single threads.
+pub(crate) fn lower_priority() {
+    if cfg!(target_os = "linux") {
+        // If this fails, the work merely competes with publishers.
+        let _ = rustix::process::nice(NICENESS);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicU32, Ordering};
+
+    use super::*;
+
+    #[test]
+    fn every_thread_gets_its_turns_and_only_two_run_at_once() {
+        let (turns, running) = (Turns::new(2), AtomicU32::new(0));
+        thread::scope(|scope| {
+            for _ in 0..6 {
+                scope.spawn(|| {
+                    for _ in 0..20 {
+                        turns.acquire();
+                        let others = running.fetch_add(1, Ordering::SeqCst);
+                        thread::yield_now();
+                        running.fetch_sub(1, Ordering::SeqCst);
+                        turns.release();
+                        assert!(others < 2);
+                    }
+                });
+            }
+        });
+    }
+}
