@@ -16,6 +16,7 @@ const FOREGROUND_TIME: Duration = Duration::from_millis(5);
 pub struct Limit {
     began: Instant,
     time_max: Duration,
+    searched_bytes_min: usize,
     is_cancelled: Arc<AtomicBool>,
     /// Set if the question may move to the background. Has a turn once it is there.
     turn: Option<Arc<Mutex<Option<Turn>>>>,
@@ -27,6 +28,7 @@ impl Limit {
         Limit {
             began: Instant::now(),
             time_max,
+            searched_bytes_min: 0,
             is_cancelled: Arc::default(),
             turn: None,
         }
@@ -54,6 +56,15 @@ impl Limit {
         }
     }
 
+    /// Lets a search cover this much of the history even if its time is over, so that answers about a short history do
+    /// not depend on the machine's load.
+    pub fn searching_at_least(&self, searched_bytes_min: usize) -> Limit {
+        Limit {
+            searched_bytes_min,
+            ..self.clone()
+        }
+    }
+
     /// Ends the question now.
     pub fn cancel(&self) {
         self.is_cancelled.store(true, Ordering::Relaxed);
@@ -62,6 +73,14 @@ impl Limit {
     /// Whether the question must end.
     pub fn is_reached(&self) -> bool {
         self.is_cancelled.load(Ordering::Relaxed) || self.began.elapsed() >= self.time_max
+    }
+
+    /// Whether a search that has covered this much must end.
+    pub(crate) fn ends_search(&self, searched_bytes: usize) -> bool {
+        match searched_bytes < self.searched_bytes_min {
+            true => self.is_cancelled.load(Ordering::Relaxed),
+            false => self.is_reached(),
+        }
     }
 
     /// Lets other threads run if the question is long. Called between reads.

@@ -12,7 +12,9 @@ use crate::question::{Order, Question};
 
 /// The newest events with the filter's fields that are examined.
 const EXAMINED_EVENTS_MAX: usize = 2_000;
-/// How long the examination may take.
+/// The examination covers at least this much of the history.
+const EXAMINED_BYTES_MIN: usize = 1 << 20;
+/// Beyond that, it ends after this time.
 const EXAMINATION_TIME_MAX: Duration = Duration::from_millis(100);
 
 impl Past {
@@ -38,7 +40,7 @@ impl Past {
             order: Order::NewestFirst,
             ..question.clone()
         };
-        let limit = limit.renewed(EXAMINATION_TIME_MAX);
+        let limit = (limit.renewed(EXAMINATION_TIME_MAX)).searching_at_least(EXAMINED_BYTES_MIN);
         let has_field = Condition::Any(
             names
                 .iter()

@@ -15,6 +15,8 @@ use crate::question::{Order, Question, Searched};
 /// processor's cache.
 const READ_BYTES_FIRST: usize = 32 << 10;
 const READ_BYTES_MAX: usize = 240 << 10;
+/// Consulting an index counts as searching this much.
+const PART_COST_BYTES: usize = 256 << 10;
 
 /// What a walk does after a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +53,7 @@ pub(crate) struct Walk<'a> {
     /// Those that are not searched yet.
     rest: Range<Index>,
     read_bytes: usize,
+    searched_bytes: usize,
     is_stopped: bool,
 }
 
@@ -78,6 +81,7 @@ impl<'a> Walk<'a> {
             rest: all.clone(),
             all,
             read_bytes: READ_BYTES_FIRST / 2,
+            searched_bytes: 0,
             is_stopped: false,
         }
     }
@@ -120,6 +124,7 @@ impl<'a> Walk<'a> {
     ) -> Result<Searched, HistoryError> {
         while !self.rest.is_empty() && self.may_continue() {
             let region = self.next_region();
+            self.searched_bytes += region.part.as_ref().map_or(0, |_| PART_COST_BYTES);
             match visit(&mut self, &region) {
                 Err(HistoryError::Gap { oldest }) => self.skip_gap(oldest),
                 result => result?,
@@ -157,6 +162,8 @@ impl<'a> Walk<'a> {
                     (read.bytes, read.first.max(frames.start)..self.rest.end)
                 }
             };
+            // A read that returns little has skipped frames by their digests.
+            self.searched_bytes += bytes_max.saturating_sub(lines.len());
             // Only a history that was shortened in the meantime returns nothing.
             self.is_stopped |= covered.is_empty();
             self.pass_lines(&lines, &covered, each);
@@ -210,6 +217,7 @@ impl<'a> Walk<'a> {
             if !frames.contains(&index) || !self.may_continue() {
                 break;
             }
+            self.searched_bytes += line.len();
             let next = match self.question.filter.may_match(line) {
                 true => each(line),
                 false => Next::Continue,
@@ -235,7 +243,8 @@ impl<'a> Walk<'a> {
 
     /// Stops the walk at its limit. Every walk makes some progress, so that a client that continues comes to an end.
     fn may_continue(&mut self) -> bool {
-        self.is_stopped = self.is_stopped || (self.rest != self.all && self.limit.is_reached());
+        self.is_stopped = self.is_stopped
+            || (self.rest != self.all && self.limit.ends_search(self.searched_bytes));
         !self.is_stopped
     }
 

@@ -23,6 +23,8 @@ const FRAMES_DEFAULT: usize = 100;
 const FRAMES_MAX: usize = 1000;
 /// How long a request searches without the parameter `timeout`, so that clients can show results and progress early.
 const TIMEOUT_DEFAULT: Duration = Duration::from_millis(100);
+/// Such a request covers at least this much of the history, so that a short one always fits into one page.
+const SEARCHED_BYTES_MIN: usize = 16 << 20;
 
 /// A position in the history that a client requests.
 #[derive(Clone, Copy, Debug)]
@@ -48,9 +50,9 @@ pub(crate) async fn page(
         ));
     }
     let frames_max = parse_limit(&query)?;
-    let timeout = match query.get("timeout") {
-        None => TIMEOUT_DEFAULT,
-        Some(_) => parse_timeout(&query)?,
+    let (timeout, searched_bytes_min) = match query.get("timeout") {
+        None => (TIMEOUT_DEFAULT, SEARCHED_BYTES_MIN),
+        Some(_) => (parse_timeout(&query)?, 0),
     };
     let has_summaries = wants_summaries(&query)?;
     let mut question = parse_question(&query, &app, &caller).await?;
@@ -65,6 +67,7 @@ pub(crate) async fn page(
         if let Some(before) = before {
             question.frames.end = before.first_frame(past)?;
         }
+        let limit = &limit.searching_at_least(searched_bytes_min);
         let Page { lines, searched } = past.page(&question, frames_max, limit)?;
         let notice = find_notice(past, &question, &searched, lines.is_empty(), limit)?;
         let mut json = begin_object(&searched, notice);

@@ -232,6 +232,17 @@ async fn count_past_its_time_is_partial_and_has_all_groups() {
 }
 
 #[tokio::test]
+async fn page_of_a_short_history_is_complete_on_a_slow_machine() {
+    let server = recorded(20).await;
+    (server.timeline.history().is_slow).store(true, Ordering::SeqCst);
+    let page = server.get("/v1/history?after=0&topic=Rare").await.json();
+    assert_eq!(
+        (indexes(&page), &page["More"]),
+        (vec![10, 20], &json!(false))
+    );
+}
+
+#[tokio::test]
 async fn question_stops_when_its_client_leaves() {
     let server = recorded(1_000).await;
     let history = server.timeline.history();
