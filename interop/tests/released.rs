@@ -124,8 +124,12 @@ fn check_indexes(agent: &Agent, data: &Path, expected: &Contents) -> Result<()> 
             .filter(|file| file.path().extension().is_some_and(|it| it == ending))
             .count()
     };
-    let sealed = count_files("history", "ndjson") - 1;
-    ensure!(sealed > 0, "the fixture has no sealed segment");
+    // The directory of the first release has only an active segment.
+    assert_eq!(
+        agent.request("POST", "/v1/history/head", &[], b"")?.status,
+        200
+    );
+    let sealed = (count_files("history", "ndjson") - 1).max(1);
     let deadline = Instant::now() + Duration::from_secs(60);
     while count_files("index", "index") < sealed {
         ensure!(Instant::now() < deadline, "the segments got no indexes");
