@@ -11,8 +11,12 @@ use parking_lot::{Condvar, Mutex};
 
 /// Niceness of threads in the background. On a busy core they get a tenth of the time.
 const NICENESS: i32 = 10;
+/// After this time, a question moves to the background. Most are answered earlier.
+const FOREGROUND_TIME: Duration = Duration::from_millis(5);
+/// The same while long questions use all cores but one. Their clients send a request for each page.
+const FOREGROUND_TIME_UNDER_LOAD: Duration = Duration::from_micros(300);
 /// How long a question runs before the next one does.
-const TURN_TIME: Duration = Duration::from_millis(10);
+const TURN_TIME: Duration = Duration::from_millis(4);
 
 static TURNS: LazyLock<Turns> = LazyLock::new(|| {
     let cores = thread::available_parallelism().map_or(1, usize::from);
@@ -55,6 +59,11 @@ impl Turns {
         (self.changed).wait_while(&mut tickets, |tickets| ticket >= tickets.admitted);
     }
 
+    fn are_all_taken(&self) -> bool {
+        let tickets = self.tickets.lock();
+        tickets.next >= tickets.admitted
+    }
+
     fn release(&self) {
         self.tickets.lock().admitted += 1;
         self.changed.notify_all();
@@ -62,6 +71,11 @@ impl Turns {
 }
 
 impl Turn {
+    /// Whether a question that has run for this long must move to the background.
+    pub(crate) fn is_needed_after(time: Duration) -> bool {
+        time >= FOREGROUND_TIME || (time >= FOREGROUND_TIME_UNDER_LOAD && TURNS.are_all_taken())
+    }
+
     /// Lowers the priority of the calling thread, and waits for its first turn.
     pub(crate) fn take_first() -> Turn {
         lower_priority();
@@ -71,8 +85,9 @@ impl Turn {
         }
     }
 
-    /// If the turn is over, waits until the other questions have had theirs.
+    /// Lets threads run that wait for this core. If the turn is over, waits until the other questions have had theirs.
     pub(crate) fn renew(&mut self) {
+        thread::yield_now();
         if self.began.elapsed() >= TURN_TIME {
             TURNS.release();
             TURNS.acquire();

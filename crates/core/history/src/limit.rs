@@ -8,9 +8,6 @@ use parking_lot::Mutex;
 
 use crate::background::Turn;
 
-/// After this time, a question moves to the background. Most are answered earlier.
-const FOREGROUND_TIME: Duration = Duration::from_millis(5);
-
 /// How long a question may run. Clones are cancelled together.
 #[derive(Clone, Debug)]
 pub struct Limit {
@@ -85,10 +82,11 @@ impl Limit {
 
     /// Lets other threads run if the question is long. Called between reads.
     pub(crate) fn give_way(&self) {
-        if let Some(turn) = &self.turn
-            && self.began.elapsed() >= FOREGROUND_TIME
-        {
-            turn.lock().get_or_insert_with(Turn::take_first).renew();
+        let Some(turn) = &self.turn else { return };
+        match &mut *turn.lock() {
+            Some(turn) => turn.renew(),
+            none if Turn::is_needed_after(self.began.elapsed()) => *none = Some(Turn::take_first()),
+            None => {}
         }
     }
 }

@@ -145,9 +145,11 @@ impl ColumnCount {
         let first_step = steps.of_second(self.seconds.start);
         // Most events are in the same step as the one before, which saves a division.
         let (mut step, mut seconds) = (0, 0..0);
+        let [mut times, mut shapes, mut node_numbers] = [Column::ZEROS; 3];
         for chunk in Chunk::all_of(&self.events) {
-            let [times, shapes, node_numbers] =
-                [&self.times, &self.shapes, &self.nodes].map(|it| it.decode(chunk));
+            self.times.decode(chunk, &mut times);
+            self.shapes.decode(chunk, &mut shapes);
+            self.nodes.decode(chunk, &mut node_numbers);
             for at in chunk.places() {
                 let second = self.seconds.start + times[at] as i64;
                 if !seconds.contains(&second) {

@@ -7,6 +7,9 @@ use tidings_event::Index;
 /// Loops over many events decode columns in chunks of this size, which is that of a word of a bit set.
 const CHUNK_EVENTS: usize = usize::BITS as usize;
 
+/// The numbers of a chunk.
+pub(crate) type Decoded = [u64; CHUNK_EVENTS];
+
 /// Consecutive events, of which a set has at least one.
 #[derive(Clone, Copy)]
 pub(crate) struct Chunk {
@@ -32,6 +35,9 @@ pub(crate) struct FrameColumn {
 }
 
 impl Column {
+    /// A buffer for [`decode`](Self::decode).
+    pub(crate) const ZEROS: Decoded = [0; CHUNK_EVENTS];
+
     /// Encodes numbers in the least width that fits all.
     pub(super) fn encode(numbers: impl Iterator<Item = u64> + Clone) -> Vec<u8> {
         let width = match numbers.clone().max().unwrap_or(0) {
@@ -59,8 +65,8 @@ impl Column {
         u64::from_le_bytes(number)
     }
 
-    /// The numbers of all events of a chunk.
-    pub(crate) fn decode(&self, chunk: Chunk) -> [u64; CHUNK_EVENTS] {
+    /// Writes the numbers of all events of a chunk to `numbers`, which has zeros or another chunk of this column.
+    pub(crate) fn decode(&self, chunk: Chunk, numbers: &mut Decoded) {
         fn widen<const WIDTH: usize>(bytes: &[u8], numbers: &mut [u64]) {
             for (number, bytes) in numbers.iter_mut().zip(bytes.as_chunks::<WIDTH>().0) {
                 let mut wide = [0; 8];
@@ -69,15 +75,13 @@ impl Column {
             }
         }
         let bytes = &self.bytes[chunk.word * CHUNK_EVENTS * self.width..];
-        let mut numbers = [0; CHUNK_EVENTS];
         match self.width {
             0 => {}
-            1 => widen::<1>(bytes, &mut numbers),
-            2 => widen::<2>(bytes, &mut numbers),
-            4 => widen::<4>(bytes, &mut numbers),
-            _ => widen::<8>(bytes, &mut numbers),
+            1 => widen::<1>(bytes, numbers),
+            2 => widen::<2>(bytes, numbers),
+            4 => widen::<4>(bytes, numbers),
+            _ => widen::<8>(bytes, numbers),
         }
-        numbers
     }
 }
 
@@ -133,11 +137,10 @@ impl FrameColumn {
     /// The frames of these events, in ascending order.
     pub(crate) fn frames_of(&self, events: &FixedBitSet) -> Vec<Index> {
         let mut frames = Vec::with_capacity(events.count_ones(..));
+        let mut surplus = Column::ZEROS;
         for chunk in Chunk::all_of(events) {
-            let (first, surplus) = (
-                self.first.get() + chunk.first_event() as u64,
-                self.surplus.decode(chunk),
-            );
+            let first = self.first.get() + chunk.first_event() as u64;
+            self.surplus.decode(chunk, &mut surplus);
             frames.extend(
                 chunk
                     .places()

@@ -356,9 +356,10 @@ impl Selector<'_> {
             let mut all = FixedBitSet::with_capacity(self.part.events());
             all.insert_range(..);
             let mut blocks = Vec::with_capacity(all.len());
+            let mut shapes = Column::ZEROS;
             for chunk in Chunk::all_of(&all) {
-                let shapes = &column.decode(chunk)[..chunk.places().count()];
-                blocks.extend(shapes.iter().map(|shape| {
+                column.decode(chunk, &mut shapes);
+                blocks.extend(shapes.iter().take(all.len() - blocks.len()).map(|shape| {
                     let place = &mut places[topics[*shape as usize] as usize];
                     *place += 1;
                     (*place - 1) / BLOCK_EVENTS
@@ -377,8 +378,9 @@ fn restrict(
     column: &Column,
     match_of: impl Fn(u64) -> Match,
 ) {
+    let mut values = Column::ZEROS;
     for chunk in Chunk::all_of(&possible.clone()) {
-        let values = column.decode(chunk);
+        column.decode(chunk, &mut values);
         let mut is_certain = 0;
         possible.as_mut_slice()[chunk.word] = chunk.retain(|at| {
             let result = match_of(values[at]);
