@@ -9,8 +9,10 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
-/// Niceness of threads in the background. On a busy core they get a tenth of the time.
-const NICENESS: i32 = 10;
+/// On a core that another thread keeps busy, the indexer gets a tenth of the time.
+pub(crate) const INDEXER_NICENESS: i32 = 10;
+/// A question gets a third, because somebody waits for its answer.
+const QUESTION_NICENESS: i32 = 3;
 /// After this time, a question moves to the background. Most are answered earlier.
 const FOREGROUND_TIME: Duration = Duration::from_millis(5);
 /// The same while long questions use all cores but one. Their clients send a request for each page.
@@ -78,7 +80,7 @@ impl Turn {
 
     /// Lowers the priority of the calling thread, and waits for its first turn.
     pub(crate) fn take_first() -> Turn {
-        lower_priority();
+        lower_priority(QUESTION_NICENESS);
         TURNS.acquire();
         Turn {
             began: Instant::now(),
@@ -103,10 +105,10 @@ impl Drop for Turn {
 }
 
 /// Lowers the priority of the calling thread, which cannot be undone. Only Linux has priorities for single threads.
-pub(crate) fn lower_priority() {
+pub(crate) fn lower_priority(niceness: i32) {
     if cfg!(target_os = "linux") {
         // If this fails, the work merely competes with publishers.
-        let _ = rustix::process::nice(NICENESS);
+        let _ = rustix::process::nice(niceness);
     }
 }
 

@@ -12,7 +12,7 @@ use tidings_timeline::HistoryReader;
 use super::indexes::{IndexConfig, Indexes};
 use super::maintenance::Maintenance;
 use super::pace::{Pace, Stopped};
-use crate::background::lower_priority;
+use crate::background::{INDEXER_NICENESS, lower_priority};
 
 /// How often an idle indexer looks for new frames.
 const ROUND_INTERVAL: Duration = Duration::from_millis(500);
@@ -43,7 +43,7 @@ impl Indexer {
         let thread = thread::Builder::new()
             .name("indexer".into())
             .spawn(move || {
-                lower_priority();
+                lower_priority(INDEXER_NICENESS);
                 let Err(Stopped) = run(&*history, &shared, &*rules, Pace::new(stopped, &*history));
             })?;
         Ok(Indexer {
