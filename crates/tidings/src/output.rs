@@ -117,7 +117,7 @@ pub fn print(text: &str) -> io::Result<()> {
     out.flush()
 }
 
-/// As [`print`], on another thread, so that Ctrl-C works while the reader of a pipe does not read.
+/// As [`print()`], on another thread, so that Ctrl-C works while the reader of a pipe does not read.
 pub async fn print_interruptibly(text: String) -> anyhow::Result<()> {
     let printed = tokio::task::spawn_blocking(move || print(&text)).await?;
     printed.context("cannot write to standard output")
