@@ -35,7 +35,7 @@ struct Kind {
 type Names<'a> = [&'a [u8]; 3];
 
 impl EventTotals {
-    /// Counts an event. `is_watched` says whether a counter needs the events of a topic.
+    /// Counts an event. `is_watched` returns whether a counter needs the events of a topic.
     pub fn add(&mut self, event: &EventView<'_>, rules: &Rules, is_watched: impl Fn(&str) -> bool) {
         let names = [event.namespace(), event.topic(), event.type_()];
         let position = match self.find([0, 1, 2].map(|at| names[at].as_bytes())) {

@@ -36,7 +36,7 @@ pub(crate) struct RunningCounter {
     pub version: u64,
     id: u64,
     owner: Owner,
-    /// The error says why it does not count.
+    /// The error is the reason why the counter is inactive.
     compiled: Result<CompiledDefinition, String>,
     tally: Tally,
     /// A checkpoint that waits until this server has counted its frames. Its objects would hide their events.
@@ -274,7 +274,7 @@ impl RunningCounter {
     }
 }
 
-/// Compiles the definition, limited to the events that the owner may read. The error says why it cannot count.
+/// Compiles the definition, limited to the events that the owner may read. The error is the reason why the counter cannot run.
 fn compile(
     stored: &StoredCounter,
     owner: &Owner,

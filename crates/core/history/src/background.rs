@@ -11,7 +11,7 @@ use parking_lot::{Condvar, Mutex};
 
 /// On a core that another thread keeps busy, the indexer gets a tenth of the time.
 pub(crate) const INDEXER_NICENESS: i32 = 10;
-/// A question gets a third, because somebody waits for its answer.
+/// A question gets a third of such a core, because a client is waiting for the response.
 const QUESTION_NICENESS: i32 = 3;
 /// After this time, a question moves to the background. Most are answered earlier.
 const FOREGROUND_TIME: Duration = Duration::from_millis(5);

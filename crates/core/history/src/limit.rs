@@ -81,7 +81,7 @@ impl Limit {
     }
 
     /// Lets other threads run if the question is long. Called between reads.
-    pub(crate) fn give_way(&self) {
+    pub(crate) fn yield_if_long(&self) {
         let Some(turn) = &self.turn else { return };
         match &mut *turn.lock() {
             Some(turn) => turn.renew(),

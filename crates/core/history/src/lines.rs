@@ -1,4 +1,4 @@
-//! Frames as they are stored: lines of JSON that begin with the index.
+//! Splits the history's NDJSON lines, and parses the index at the start of each.
 
 use tidings_event::Index;
 

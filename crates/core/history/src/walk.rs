@@ -1,4 +1,4 @@
-//! Goes through the frames of a question, region by region, and remembers how far it has come.
+//! Iterates over the frames of a question, region by region, and tracks the searched range.
 
 use std::ops::Range;
 
@@ -129,7 +129,7 @@ impl<'a> Walk<'a> {
                 Err(HistoryError::Gap { oldest }) => self.skip_gap(oldest),
                 result => result?,
             }
-            self.limit.give_way();
+            self.limit.yield_if_long();
         }
         let frames = match self.question.order {
             Order::OldestFirst => self.all.start..self.rest.start,
@@ -229,7 +229,7 @@ impl<'a> Walk<'a> {
             });
             self.is_stopped |= next != Next::Continue;
         }
-        self.limit.give_way();
+        self.limit.yield_if_long();
     }
 
     /// Moves the position behind these frames, unless the walk has stopped.

@@ -73,7 +73,7 @@ pub trait HistoryReader: Send + Sync + 'static {
     }
 
     /// Reads the first of `frames`, which ascend or descend: not much more than `bytes_max`, but at least one if it
-    /// exists. Returns their lines exactly as they are stored, oldest first, and how many they are. Blocks.
+    /// exists. Returns their raw lines, oldest first, and the number of lines. Blocks.
     ///
     /// # Errors
     /// As [`read`](HistoryReader::read).

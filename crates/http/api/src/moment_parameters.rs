@@ -29,7 +29,7 @@ pub(crate) fn parse_moment(
     Ok(Some(Moment::Index(Index(index))))
 }
 
-/// The answer needs frames that retention has removed. `what` says which answer. Blocks.
+/// The answer needs frames that retention has removed. `what` names the answer in the message. Blocks.
 pub(crate) fn history_too_short(what: &str, past: &Past) -> ApiError {
     let oldest = past.history().oldest();
     let line = past.history().read(oldest, 1, &DigestFilter::All);

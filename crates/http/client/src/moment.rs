@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use tidings_event::{Index, Timestamp};
 
-/// How long an agent searches the history unless a request says otherwise.
+/// How long an agent searches the history by default.
 const AGENT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A point of the past. It includes the events with exactly this index or time.

@@ -147,7 +147,7 @@ impl TryFrom<OwnedNewEvent> for Transaction {
     }
 }
 
-/// A ULID whose mark tells that the event does not change the state.
+/// A ULID that marks its event as not changing the state.
 fn fresh_id() -> String {
     let mut id = Ulid::generate().to_string();
     id.replace_range(IdMark::PLACE, IdMark::Published.text());

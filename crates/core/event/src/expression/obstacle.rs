@@ -41,7 +41,7 @@ impl Obstacle {
         value: &Value<'_>,
     ) -> Option<Obstacle> {
         let is_error = check.apply(value).is_none();
-        // Null is how payloads say that they have no value.
+        // Payloads use null for an absent value.
         if matches!(value, Value::Null) {
             return is_error.then(|| Obstacle::MissingField(operand.to_string()));
         }

@@ -12,7 +12,7 @@ use crate::severity::Severity;
 /// Key of GlusterFS's events without a subject.
 const NO_KEY: &str = "(none)";
 
-/// What the end of an event's type says about the object.
+/// Suffixes of event types, and the action that each stands for.
 pub(super) const ACTIONS: [(&str, &str); 9] = [
     ("Deregistered", "deregistered"),
     ("Deregistration", "deregistered"),

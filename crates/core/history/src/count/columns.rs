@@ -13,12 +13,12 @@ use crate::index::{Chunk, Column, FrameColumn, PartReader, Plan, Shape, Unusable
 /// Up to this many combinations of group, node and step are counted in an array; more in a hash table.
 const DENSE_CELLS_MAX: u64 = 1 << 17;
 
-/// The events of a part that match for certain, and the columns that say where they count.
+/// The events of a part that match for certain, and the columns with their group and step.
 pub(super) struct ColumnCount {
     events: FixedBitSet,
     frames: FrameColumn,
     shapes: Column,
-    /// One shape for each combination of values that the grouping tells apart.
+    /// The distinct combinations of the grouping's values among the part's shapes.
     kinds: Vec<Kind>,
     kind_of_shape: Vec<u32>,
     /// Empty unless the grouping has the node.

@@ -111,7 +111,7 @@ impl<'a> PartBuilder<'a> {
             || self.keys.len() >= KEYS_MAX
     }
 
-    /// Adds the next frame, as it is stored.
+    /// Adds the raw line of the next frame.
     pub(super) fn push(&mut self, stored: &[u8]) -> Result<(), FrameError> {
         let readable = tidings_event::make_readable(stored);
         self.header.is_readable &= readable.is_none();
@@ -245,7 +245,7 @@ impl<'a> PartBuilder<'a> {
             let bytes: usize = sections.iter().flatten().map(Bytes::len).sum();
             if bytes as u64 > bytes_max {
                 for section in dispensable {
-                    sections[*section as usize].take_if(|bytes| !is_free(*section, bytes));
+                    sections[*section as usize].take_if(|bytes| !is_empty_id_list(*section, bytes));
                 }
             }
         }
@@ -254,8 +254,8 @@ impl<'a> PartBuilder<'a> {
     }
 }
 
-/// Whether a section is worth keeping in any case, because it says in no bytes that no event has a ULID.
-fn is_free(section: Section, bytes: &Bytes) -> bool {
+/// An empty list of IDs is always kept: it takes no space, and proves that no event has a ULID.
+fn is_empty_id_list(section: Section, bytes: &Bytes) -> bool {
     section == Section::Ids && bytes.is_empty()
 }
 

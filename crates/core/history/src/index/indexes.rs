@@ -90,7 +90,7 @@ impl Indexes {
         status
     }
 
-    /// The current parts. Also records that somebody asks questions.
+    /// Returns the current parts, and records the time of the question, so that the indexer covers the active segment.
     pub(crate) fn parts_for_question(&self) -> Parts {
         let mut current = self.current.lock();
         current.last_question = Some(Instant::now());

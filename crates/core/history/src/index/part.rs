@@ -40,7 +40,7 @@ pub(super) struct PartHeader {
     pub(super) bytes: u64,
     /// The earliest and the latest `Time` of its events, in microseconds since 1970.
     pub(super) micros: (i64, i64),
-    /// Whether its lines can be sent as they are stored: see `make_readable`.
+    /// Whether `make_readable` changes none of its lines, so that readers can skip that check.
     pub(super) is_readable: bool,
     /// The [`version_of`] the rules that gave severities, nodes and sentences.
     pub(super) rules: u64,

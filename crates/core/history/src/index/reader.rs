@@ -27,7 +27,7 @@ pub(crate) struct PartReader<'a> {
 }
 
 impl PartReader<'_> {
-    /// Whether its lines can be sent as they are stored.
+    /// Whether readers can skip `make_readable` for the part's lines.
     pub(crate) fn is_readable(&self) -> bool {
         self.part.header.is_readable
     }

@@ -50,7 +50,7 @@ pub(super) enum Trace {
     MayHaveExisted {
         /// An earlier event that may have deleted it.
         doubt: Option<Index>,
-        /// Whether its source tells that it began after the moment.
+        /// Whether its payload shows that it was created after the moment.
         is_new: bool,
     },
     /// The version is found. Its `create_index` is that of the earliest change so far.

@@ -1,4 +1,4 @@
-//! The fields by which pages and counts say what they cover.
+//! The response fields that pages and counts share: the searched range, `More` and `Notice`.
 
 use axum::response::Response;
 use tidings_event::{Obstacle, push_json_string};
