@@ -250,8 +250,11 @@ fn nomad_deployments_are_posted_as_slack_messages() -> Result<()> {
             .recv_timeout(FOLLOWED_MAX)
             .with_context(|| followed.agent.log())?;
         let status = deployment.split(' ').nth(1).unwrap();
+        let labels = ["\u{1f534} Error: ", "\u{1f7e1} Warning: "];
+        let without_label = labels.iter().find_map(|label| text.strip_prefix(label));
         assert!(
-            text.contains(&format!("**Deployment of web: {status}**")),
+            (without_label.unwrap_or(&text))
+                .starts_with(&format!("**Deployment of web: {status}**")),
             "{text}"
         );
     }
