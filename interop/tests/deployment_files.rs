@@ -36,7 +36,7 @@ const ALERT_TABLES: [(&str, &str); 4] = [
 ];
 /// Declare the metrics of agents that use TLS, and of members of a pool.
 const OPTIONAL_METRICS: [&str; 2] = [
-    "crates/agent/src/certificates.rs",
+    "crates/agent/src/credentials/certificates.rs",
     "crates/agent/src/pool/api.rs",
 ];
 

@@ -9,20 +9,20 @@ use tidings_serf_node::{Pool, StopReason};
 use tidings_tls::ServerTls;
 use tracing::{info, warn};
 
-use crate::certificates::http_tls;
 use crate::config::Config;
 use crate::config::conflicts::conflicts;
-use crate::data_dir::OpenDataDir;
+use crate::credentials::certificates::http_tls;
+use crate::credentials::token::{TokenError, TokenText, configured_token};
 use crate::error::{RunError, StartError};
 use crate::full_disk;
 use crate::listening::Listening;
-use crate::logging::Logging;
-use crate::open_files::raise_open_file_limit;
 use crate::pool::{self, PoolMember};
+use crate::process::data_dir::OpenDataDir;
+use crate::process::logging::Logging;
+use crate::process::open_files::raise_open_file_limit;
+use crate::process::service_manager::ServiceManager;
 use crate::reload::{Credential, CredentialFiles, PendingReload, Reload, StartSettings};
-use crate::service_manager::ServiceManager;
 use crate::subsystems::{BoundSubsystems, RunningSubsystems};
-use crate::token::{TokenError, TokenText, configured_token};
 
 /// How often [`Agent::startup_progress`] checks what the agent is waiting for.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);

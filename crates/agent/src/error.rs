@@ -8,8 +8,8 @@ use tidings_relay::RelayError;
 use tidings_serf_agent::AgentError;
 use tidings_tls::ServerTlsError;
 
-use crate::secret_file::SecretFileError;
-use crate::token::TokenError;
+use crate::credentials::secret_file::SecretFileError;
+use crate::credentials::token::TokenError;
 
 /// Why an agent cannot start.
 #[derive(Debug, thiserror::Error)]

@@ -12,13 +12,13 @@ use tidings_tls::ServerTls;
 use tracing::warn;
 
 use crate::config::Config;
+use crate::credentials::token::TokenText;
 use crate::error::StartError;
 use crate::http_server::HttpServer;
 use crate::listening::{Listening, ListeningFile};
+use crate::process::reserved_port::ReservedPort;
+use crate::process::service_manager::ServiceManager;
 use crate::reload::Credential;
-use crate::reserved_port::ReservedPort;
-use crate::service_manager::ServiceManager;
-use crate::token::TokenText;
 use crate::wiring;
 
 /// Free space for a start: the first blocks of the log, a vote, and small files.

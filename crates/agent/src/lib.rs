@@ -12,44 +12,30 @@
 //! ```
 //!
 //! - `config`: the sections and settings of the configuration. The reference page is written from them.
+//! - `credentials`: the tokens, secrets and certificates that the configuration names.
+//! - `process`: what the agent needs from its operating system, such as signals, ports and a log.
 //! - `roles`: an agent is a server, which stores the timeline, or a relay, which forwards events to servers.
 //! - `pool`: an agent is also a member of a Serf pool, which works without a timeline.
+//! - `sources`: where events come from, besides the HTTP API and the pool.
 //! - `subsystems`: everything that an agent starts, and the order in which it stops.
 
 mod agent;
-mod certificates;
 mod config;
-mod data_dir;
+mod credentials;
 mod error;
-mod events_socket_metrics;
-mod events_sockets;
 mod full_disk;
-mod gluster;
 mod history_indexer;
 mod http_server;
-mod join_report;
-mod known_servers;
 mod listening;
-mod logging;
-mod nomad;
-mod open_files;
 mod pool;
-mod printable;
+mod process;
 mod reload;
-mod reserved_port;
 mod roles;
-mod secret_file;
-mod service_manager;
-mod signals;
+mod sources;
 mod subsystems;
-mod task_logs;
-mod timeline_sink;
-mod token;
-mod usable_memory;
 mod wiring;
 
 pub use agent::Agent;
-pub use certificates::check_certificates;
 pub use config::Installation;
 pub use config::{
     BrokerConfig, Config, ConfigError, DATA_DIR_DEFAULT, DataDir, DeliveryConfig,
@@ -59,13 +45,16 @@ pub use config::{
     SERF_RPC_ADDRESS_DEFAULT, SerfConfig, ServerConfig, SocketConfig, SpoolConfig, StoreConfig,
     StreamConfig, TimelineConfig, VerifyDepth, reference, sample,
 };
+pub use credentials::certificates::check_certificates;
+pub use credentials::secret_file::{SecretFileError, check_secret_files};
+pub use credentials::token::{
+    TOKEN_CHARS_MIN, TokenError, TokenFile, TokenText, configured_token, read_token,
+};
 pub use error::{RunError, StartError};
 pub use listening::{LISTENING_FILE, Listening};
-pub use logging::Logging;
-pub use open_files::raise_open_file_limit;
-pub use printable::{is_interpreted, printable};
-pub use secret_file::{SecretFileError, check_secret_files};
-pub use signals::{StopSignals, reloads};
-pub use task_logs::configured_gap_publisher;
+pub use process::logging::Logging;
+pub use process::open_files::raise_open_file_limit;
+pub use process::printable::{is_interpreted, printable};
+pub use process::signals::{StopSignals, reloads};
+pub use sources::task_logs::configured_gap_publisher;
 use tidings_error_chain::error_chain;
-pub use token::{TOKEN_CHARS_MIN, TokenError, TokenFile, TokenText, configured_token, read_token};

@@ -14,24 +14,24 @@ use tidings_tls::ServerTls;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::warn;
 
-use crate::certificates::PresentedCertificates;
 use crate::config::Config;
+use crate::credentials::certificates::PresentedCertificates;
+use crate::credentials::token::TokenText;
 use crate::error::{RunError, StartError};
-use crate::events_sockets::{EventsSockets, RunningSockets};
-use crate::gluster::{GlusterReceiver, GlusterServerId, RunningReceiver};
 use crate::history_indexer::start_indexer;
 use crate::http_server::HttpServer;
-use crate::join_report::{JoinReport, check_servers};
-use crate::known_servers::{KnownServers, MemberTrust};
 use crate::listening::{LISTENING_FILE, Listening, ListeningFile};
-use crate::logging::Logging;
-use crate::nomad::NomadFollowers;
 use crate::pool::{PoolMember, PoolPlan};
-use crate::reserved_port::ReservedPort;
+use crate::process::logging::Logging;
+use crate::process::reserved_port::ReservedPort;
+use crate::roles::join_report::{JoinReport, check_servers};
+use crate::roles::known_servers::{KnownServers, MemberTrust};
 use crate::roles::{Role, RolePorts};
-use crate::task_logs::TaskLogs;
-use crate::timeline_sink::TimelineSink;
-use crate::token::TokenText;
+use crate::sources::gluster::{GlusterReceiver, GlusterServerId, RunningReceiver};
+use crate::sources::nomad::NomadFollowers;
+use crate::sources::sockets::{EventsSockets, RunningSockets};
+use crate::sources::task_logs::TaskLogs;
+use crate::sources::timeline_sink::TimelineSink;
 use crate::wiring;
 
 /// How long the timeline may take to stop. It may be writing a snapshot.

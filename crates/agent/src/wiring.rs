@@ -12,9 +12,9 @@ use tidings_raft::{DiskLimits, QueueLimits, ReplicaConfig, VerifyHistory};
 use tidings_timeline::{RetentionSettings, Settings};
 
 use crate::config::{Config, VerifyDepth};
-use crate::nomad::object_bytes_max;
-use crate::token::TokenText;
-use crate::usable_memory::usable_memory;
+use crate::credentials::token::TokenText;
+use crate::process::usable_memory::usable_memory;
+use crate::sources::nomad::object_bytes_max;
 
 /// Part of the usable memory that the state may take by default. The rest is for changes of the state while a snapshot
 /// is saved, for the caches, and for the memory that an allocator cannot reuse.

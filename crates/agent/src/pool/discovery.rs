@@ -20,9 +20,9 @@ use tidings_serf_node::{Pool, PoolStopped};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
-use crate::join_report::{JoinReport, RETRY_DELAY, RETRY_DELAY_MAX};
-use crate::known_servers::{KnownServers, PoolServer, has_gossip_port};
 use crate::pool::tags::{self, own_tags};
+use crate::roles::join_report::{JoinReport, RETRY_DELAY, RETRY_DELAY_MAX};
+use crate::roles::known_servers::{KnownServers, PoolServer, has_gossip_port};
 use crate::roles::{AdvertisedAddresses, Role};
 
 /// How often the pool is checked while the agent is joining or waiting for servers, and afterwards.

@@ -31,9 +31,9 @@ use tracing::{error, info, warn};
 
 use crate::config::Config;
 use crate::error::StartError;
-use crate::join_report::JoinReport;
-use crate::known_servers::KnownServers;
 use crate::roles::Role;
+use crate::roles::join_report::JoinReport;
+use crate::roles::known_servers::KnownServers;
 use api::PoolApi;
 use discovery::{Discovery, DiscoveryConfig};
 pub(crate) use plan::{PoolPlan, ReloadableSettings, reloadable_settings};

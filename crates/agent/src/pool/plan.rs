@@ -12,11 +12,11 @@ use tidings_serf_rpc::LogBuffer;
 use tracing::warn;
 
 use crate::config::{Config, NodeConfig, PoolProfile, SerfConfig};
+use crate::credentials::secret_file::read_serf_secrets;
 use crate::error::StartError;
-use crate::known_servers::MemberTrust;
 use crate::pool::event_clock::EventClock;
 use crate::pool::tags;
-use crate::secret_file::read_serf_secrets;
+use crate::roles::known_servers::MemberTrust;
 
 /// Where the node stores its members and clocks, to rejoin its pool after a restart.
 const SNAPSHOT_FILE: &str = "serf.snapshot";

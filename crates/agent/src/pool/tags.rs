@@ -10,8 +10,8 @@ use tidings_gossip::wire::{NodeState, State};
 use tidings_serf_node::Pool;
 use tidings_timeline::TimelineId;
 
-use crate::known_servers::PoolServer;
 use crate::roles::AdvertisedAddresses;
+use crate::roles::known_servers::PoolServer;
 
 // Members with other versions of tidings read these tags.
 /// Address for other servers: `PORT` if the host is that of the gossip address, otherwise `HOST:PORT`.

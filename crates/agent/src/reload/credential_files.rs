@@ -11,10 +11,10 @@ use tokio::time::{Instant, sleep_until};
 use tracing::{error, info};
 
 use crate::agent::{RunningAgent, load_token};
-use crate::certificates::http_tls;
 use crate::config::Config;
+use crate::credentials::certificates::http_tls;
+use crate::credentials::secret_file::read_rpc_auth;
 use crate::error_chain;
-use crate::secret_file::read_rpc_auth;
 
 /// Time between two checks. Files count as changed once two checks agree, so that neither a half-written file nor a new
 /// certificate with the old key is read.

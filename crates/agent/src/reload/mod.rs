@@ -17,14 +17,14 @@ use tidings_tls::ServerTls;
 use tracing::{error, info, warn};
 
 use crate::agent::{RunningAgent, load_token};
-use crate::certificates::{has_peers_tls, http_tls};
 use crate::config::Config;
 use crate::config::reload::{MergedConfig, merge};
-use crate::nomad::check_credentials;
+use crate::credentials::certificates::{has_peers_tls, http_tls};
+use crate::credentials::secret_file::read_rpc_auth;
+use crate::credentials::token::TokenText;
 use crate::pool::{ReloadableSettings, reloadable_settings};
 use crate::roles::NewTls;
-use crate::secret_file::read_rpc_auth;
-use crate::token::TokenText;
+use crate::sources::nomad::check_credentials;
 use crate::wiring;
 pub(crate) use credential_files::{Credential, CredentialFiles};
 pub(crate) use start_settings::StartSettings;

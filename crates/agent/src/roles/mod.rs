@@ -8,6 +8,8 @@
 //!
 //! The role starts before the HTTP server, and stops after it.
 
+pub(crate) mod join_report;
+pub(crate) mod known_servers;
 mod relay;
 mod server;
 
@@ -21,13 +23,13 @@ use tidings_recorder::{Member, MemberEntry};
 use tidings_relay::NewAccess;
 use tidings_timeline::{Settings, TimelineId};
 
-use crate::certificates::peers_tls;
 use crate::config::Config;
+use crate::credentials::certificates::peers_tls;
+use crate::credentials::token::TokenText;
 use crate::error::StartError;
-use crate::known_servers::KnownServers;
 use crate::pool::PoolPlan;
-use crate::reserved_port::ReservedPort;
-use crate::token::TokenText;
+use crate::process::reserved_port::ReservedPort;
+use crate::roles::known_servers::KnownServers;
 pub(crate) use relay::Relay;
 pub(crate) use server::Server;
 

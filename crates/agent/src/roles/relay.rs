@@ -14,14 +14,14 @@ use tidings_recorder::{MEMBER_TOPIC, Member};
 use tidings_relay::{FindServers, NewAccess, RelayConfig};
 use tracing::{debug, warn};
 
-use crate::certificates::peers_tls;
 use crate::config::Config;
+use crate::credentials::certificates::peers_tls;
+use crate::credentials::token::{TokenText, configured_token, read_token};
 use crate::error::StartError;
-use crate::known_servers::{KnownServers, has_gossip_port};
 use crate::pool::PoolPlan;
+use crate::roles::known_servers::{KnownServers, has_gossip_port};
 use crate::roles::server::{reachable_address, with_scheme};
 use crate::roles::{AdvertisedAddresses, check_server};
-use crate::token::{TokenText, configured_token, read_token};
 
 /// Name of the spool's directory in the data directory.
 const SPOOL_DIR: &str = "spool";

@@ -8,12 +8,12 @@ use tidings_raft::{
 use tidings_timeline::Settings;
 use tokio::net::TcpListener;
 
-use crate::certificates::peers_tls;
 use crate::config::{Config, HttpConfig, PeersConfig as PeersSettings};
+use crate::credentials::certificates::peers_tls;
 use crate::error::StartError;
-use crate::known_servers::KnownServers;
-use crate::reserved_port::ReservedPort;
+use crate::process::reserved_port::ReservedPort;
 use crate::roles::AdvertisedAddresses;
+use crate::roles::known_servers::KnownServers;
 use crate::wiring;
 
 /// The id of a server that runs alone. A server of a cluster has a random id.

@@ -39,12 +39,12 @@ use tracing::{error, info, warn};
 
 use crate::config::Config;
 use crate::error::StartError;
-use crate::gluster::GlusterServerId;
-use crate::gluster::backlog::Backlog;
-use crate::gluster::listener::Listener;
-use crate::gluster::metrics::GlusterMetrics;
-use crate::gluster::other_servers;
-use crate::gluster::shared_settings::{self, ServerAccess};
+use crate::sources::gluster::GlusterServerId;
+use crate::sources::gluster::backlog::Backlog;
+use crate::sources::gluster::listener::Listener;
+use crate::sources::gluster::metrics::GlusterMetrics;
+use crate::sources::gluster::other_servers;
+use crate::sources::gluster::shared_settings::{self, ServerAccess};
 
 /// Pause before a group is submitted again, unless the sink returns another one.
 const RETRY_DELAY: Duration = Duration::from_millis(500);

@@ -13,7 +13,7 @@ use tidings_gluster::{
 };
 use tracing::{info, warn};
 
-use crate::gluster::metrics::GlusterMetrics;
+use crate::sources::gluster::metrics::GlusterMetrics;
 
 /// The sockets, and whether they should be open.
 pub(crate) struct Listener {

@@ -11,8 +11,8 @@ use tidings_raft::Replica;
 use tracing::warn;
 
 use crate::config::{Config, NomadConfig};
+use crate::credentials::secret_file::nomad_warnings;
 use crate::error::StartError;
-use crate::secret_file::nomad_warnings;
 
 /// Largest object of Nomad that is stored completely, in bytes. A job with embedded templates has a few megabytes.
 /// This is half of the default `broker.ring_bytes` and `timeline.queue_bytes_max`.

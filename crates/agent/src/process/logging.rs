@@ -8,7 +8,7 @@ use tracing_subscriber::util::{SubscriberInitExt, TryInitError};
 use tracing_subscriber::{Layer, Registry, fmt, reload};
 
 use crate::config::{LogConfig, LogFormat, LogLevel};
-use crate::printable::printable;
+use crate::process::printable::printable;
 
 /// The agent's own log on standard error, whose level can be changed while it runs.
 #[derive(Clone, Debug)]

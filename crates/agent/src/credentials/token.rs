@@ -6,7 +6,7 @@ use tidings_text_file::special_character;
 
 use crate::config::HttpConfig;
 use crate::config::exposure::is_exposed;
-use crate::secret_file::read_secret_file;
+use crate::credentials::secret_file::read_secret_file;
 
 /// Minimum length of a token. 16 characters of base64 have 96 bits, too many to guess.
 pub const TOKEN_CHARS_MIN: usize = 16;

@@ -1,5 +1,7 @@
 //! The Unix sockets at which programs on this machine publish events.
 
+mod metrics;
+
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -12,7 +14,7 @@ use tracing::{info, warn};
 
 use crate::config::{Config, DATA_DIR_DEFAULT, HTTP_ADDRESS_DEFAULT};
 use crate::error::StartError;
-use crate::events_socket_metrics::SocketMetrics;
+use metrics::SocketMetrics;
 
 /// DESIGN: the socket of an agent with the default data directory. Clients use it by default.
 const PATH: &str = "/run/tidings/events.sock";

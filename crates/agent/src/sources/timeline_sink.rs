@@ -15,7 +15,7 @@ use tidings_events_socket::{Accepted, EventSink, NotAccepted, Rejection, Submitt
 use tidings_gluster::{GlusterEvent, TextLineError};
 use tidings_timeline::{EncodedCommands, Outcome};
 
-use crate::gluster::GlusterServerId;
+use crate::sources::gluster::GlusterServerId;
 
 /// Pause before a program's events are submitted again while there is no leader or the spool is full.
 const RETRY_DELAY: Duration = Duration::from_millis(50);

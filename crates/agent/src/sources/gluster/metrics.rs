@@ -7,7 +7,7 @@ use tidings_api::{Metric, StatusSource};
 use tidings_gluster::{AllowedSenders, DatagramCounters, DatagramCounts};
 use tokio::sync::watch;
 
-use crate::gluster::shared_settings::ServerAccess;
+use crate::sources::gluster::shared_settings::ServerAccess;
 
 /// Status and metrics of Gluster's events.
 #[derive(Debug)]
