@@ -7,8 +7,8 @@ use serde_json::{Map, Value, json};
 use tidings_event::{EventError, Index};
 use tidings_timeline::Rejection;
 
-use crate::timeline::{ProposeFailure, ReadFailure};
-use crate::upstream::UpstreamFailure;
+use crate::backend::timeline::{ProposeFailure, ReadFailure};
+use crate::backend::upstream::UpstreamFailure;
 
 /// `Retry-After` while a disk is full: an operator has to free space.
 const DISK_FULL_RETRY: Duration = Duration::from_secs(30);

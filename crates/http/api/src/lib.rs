@@ -36,106 +36,43 @@
 #[cfg(test)]
 extern crate self as tidings_api;
 
+mod access;
 mod app;
-mod applications;
-mod audit_log;
-mod auth;
 mod backend;
-mod blocking_query;
-mod caller;
-mod callers;
-mod catalog;
 mod config;
-mod connection;
-mod cors;
-mod counters;
-mod current_rules;
-mod digests;
-mod endless_response;
 mod error;
-mod filter_parameters;
-mod forward;
-mod frame_lines;
-mod freshness;
-mod gluster_event;
-mod gluster_rest;
-mod gluster_settings;
-mod history;
-mod history_chain;
-mod issuers;
-mod item_list;
-mod jwt_callers;
-mod limits_by_address;
+mod handling;
 #[cfg(test)]
 #[path = "../tests/api/memory_timeline.rs"]
 mod memory_timeline;
 mod metrics;
-mod metrics_route;
-mod moment_parameters;
-mod nomad_api;
 mod openapi;
-mod past_lists;
-mod payload_validation;
-mod peer_address;
-mod permits;
-mod policies;
-mod pool;
-mod propose;
-mod publish;
-mod query_parameters;
-mod read_only;
-mod relay_applications;
-mod relay_callers;
-mod relay_catalog;
-mod replica;
-mod reporters;
-mod request_body;
-mod response;
-mod router;
-mod routes;
-mod sequence_header;
+mod protocol;
+mod resources;
 mod server;
-mod servers;
 mod shutdown;
-mod snapshot;
-mod stalled_streams;
-mod state;
-mod state_at;
-mod state_topics;
-mod status;
-mod status_source;
-mod stream;
-mod time_parameters;
-mod timeline;
-mod token;
-mod tokens;
-mod upstream;
-mod user_events;
-mod webhook_metrics;
-mod webhooks;
-mod wrong_tokens;
 
+pub use access::caller::{RESERVED_TOPIC_CODE, reserved_topic_reason};
 pub use app::ApiShared;
+pub use app::payload_validation::{INVALID_PAYLOAD_CODE, payload_validators};
 pub use backend::Backend;
-pub use caller::{RESERVED_TOPIC_CODE, reserved_topic_reason};
-pub use config::{ApiConfig, ClientShare, HttpConfig, PublishConfig, StateConfig, StreamConfig};
-pub use cors::{Origin, OriginError};
-pub use counters::CounterTask;
-pub use gluster_event::gluster_event;
-pub use gluster_settings::{GLUSTER_DENIED_HEADER, GLUSTER_SETTINGS};
-pub use openapi::openapi;
-pub use payload_validation::{INVALID_PAYLOAD_CODE, payload_validators};
-pub use peer_address::TrustedProxies;
-pub use pool::{FireFailure, Pool, PoolEvent, PoolMember, RecordEvent};
-pub use relay_catalog::RelayCatalog;
-pub use server::ApiServer;
-pub use status_source::{Metric, MetricFamily, StatusSource};
-pub use timeline::{
+pub use backend::pool::{FireFailure, Pool, PoolEvent, PoolMember, RecordEvent};
+pub use backend::relay_catalog::RelayCatalog;
+pub use backend::status_source::{Metric, MetricFamily, StatusSource};
+pub use backend::timeline::{
     CommandResult, PeersStatus, ProposeFailure, ReadFailure, ServerChange, ServerChangeFailure,
     ServerStatus, SnapshotReader, SnapshotWriter, Submitted, Timeline, TimelineStatus,
 };
-pub use token::Token;
-pub use upstream::{
+pub use backend::upstream::{
     FollowChunk, FollowEnd, FollowRequest, FollowStart, FollowStream, ForwardRequest,
     ForwardResponse, Upstream, UpstreamFailure,
 };
+pub use config::token::Token;
+pub use config::{ApiConfig, ClientShare, HttpConfig, PublishConfig, StateConfig, StreamConfig};
+pub use openapi::openapi;
+pub use protocol::cors::{Origin, OriginError};
+pub use protocol::trusted_proxies::TrustedProxies;
+pub use resources::counters::CounterTask;
+pub use resources::gluster::event::gluster_event;
+pub use resources::gluster::settings::{GLUSTER_DENIED_HEADER, GLUSTER_SETTINGS};
+pub use server::listener::ApiServer;

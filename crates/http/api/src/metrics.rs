@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use http::{HeaderMap, header};
 
-use crate::status_source::MetricFamily;
+use crate::backend::status_source::MetricFamily;
 
 /// Upper bounds of the publish latency's buckets, in microseconds: from one commit on a fast disk to the
 /// longest time that clients wait.

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::operation::{freshness_parameters, json_error};
-use crate::routes::{NOMAD_STREAM_PATH, needs_server, table};
+use crate::server::routes::{NOMAD_STREAM_PATH, needs_server, table};
 
 /// Paths whose `GET` reads the replicated state.
 const STATE_READERS: [&str; 7] = [

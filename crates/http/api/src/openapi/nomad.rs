@@ -6,7 +6,7 @@ use super::operation::{
     json_response, operation, path_parameter, query_parameter, text_error, with_errors,
     with_index_headers,
 };
-use crate::nomad_api::{ENDPOINTS, Endpoint, Form, Selector};
+use crate::resources::nomad_api::{ENDPOINTS, Endpoint, Form, Selector};
 
 pub(super) fn paths() -> Value {
     let mut paths = json!({ "/v1/agent/self": { "get": agent() } });

@@ -1,0 +1,257 @@
+//! Finds out whom a token belongs to.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, PoisonError, RwLock};
+use std::time::{Duration, SystemTime};
+
+use tidings_access::{
+    ANONYMOUS_POLICY, Creator, POLICY_PREFIX, TOKEN_PREFIX, Token, TokenError, grants_of,
+    policy_record,
+};
+use tidings_event::Timestamp;
+use tidings_timeline::{RecordKind, StateView};
+use tokio::time::{MissedTickBehavior, interval};
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::access::caller::Identity;
+use crate::app::App;
+use crate::backend::Backend;
+use crate::backend::timeline::Timeline;
+use crate::error::ApiError;
+use crate::resources::applications::{self, Application};
+
+/// How often callers with open requests are checked.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The callers that have sent requests, so that a further request needs no more than a hash of its token.
+///
+/// The key is the accessor ID of a token, `app/ID` of an application, or [`ANONYMOUS_POLICY`].
+#[derive(Debug, Default)]
+pub(crate) struct Callers {
+    known: RwLock<HashMap<String, Arc<KnownCaller>>>,
+}
+
+#[derive(Debug)]
+struct KnownCaller {
+    identity: Arc<Identity>,
+    /// `None` for applications, which sign their requests, and for requests without a token.
+    token: Option<Token>,
+    /// The records from which `identity` was made.
+    records: AccessRecords,
+    /// [`StateView::records_version`] of a state that has the same `records`.
+    seen_version: AtomicU64,
+}
+
+/// Two equal values mean that no token, policy or application has changed in between.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct AccessRecords {
+    tokens: RecordKind,
+    policies: RecordKind,
+    applications: RecordKind,
+}
+
+impl AccessRecords {
+    fn of(view: &StateView) -> AccessRecords {
+        AccessRecords {
+            tokens: view.record_kind(TOKEN_PREFIX),
+            policies: view.record_kind(POLICY_PREFIX),
+            applications: view.record_kind(applications::RECORD_PREFIX),
+        }
+    }
+}
+
+impl KnownCaller {
+    /// Whether the records that concern access are still the same, or the view is older than they are.
+    fn is_current(&self, view: &StateView) -> bool {
+        let version = view.records_version();
+        if self.seen_version.load(Ordering::Relaxed) >= version {
+            return true;
+        }
+        let is_same = self.records == AccessRecords::of(view);
+        if is_same {
+            self.seen_version.fetch_max(version, Ordering::Relaxed);
+        }
+        is_same
+    }
+}
+
+impl Callers {
+    /// Finds the owner of a token.
+    ///
+    /// # Errors
+    /// The token is unknown, wrong, revoked or expired.
+    pub(crate) fn of_token(
+        &self,
+        view: &StateView,
+        secret: &[u8],
+        now: Timestamp,
+    ) -> Result<Arc<Identity>, TokenError> {
+        let accessor = Token::accessor_of(secret).ok_or(TokenError::Unknown)?;
+        let caller = self.find(view, accessor).ok_or(TokenError::Unknown)?;
+        let token = caller.token.as_ref().ok_or(TokenError::Unknown)?;
+        token.check(secret, now)?;
+        Ok(Arc::clone(&caller.identity))
+    }
+
+    /// Finds an application that has signed its request; `None` if it was removed meanwhile.
+    pub(crate) fn of_application(&self, view: &StateView, id: &str) -> Option<Arc<Identity>> {
+        let key = format!("{}{id}", applications::RECORD_PREFIX);
+        Some(Arc::clone(&self.find(view, &key)?.identity))
+    }
+
+    /// The sender of requests without a token; `None` if nothing is permitted without one.
+    pub(crate) fn anonymous(&self, view: &StateView) -> Option<Arc<Identity>> {
+        Some(Arc::clone(&self.find(view, ANONYMOUS_POLICY)?.identity))
+    }
+
+    /// Revokes the callers whose tokens were removed or have expired, or whose permissions have changed. Their streams
+    /// end, and they have to send new requests.
+    pub(crate) fn revoke_outdated(&self, view: &StateView, now: Timestamp) {
+        let outdated: Vec<String> = {
+            let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
+            let outdated = known
+                .iter()
+                .filter(|(_, caller)| !caller.is_current(view) || caller.identity.has_expired(now));
+            outdated.map(|(key, _)| key.clone()).collect()
+        };
+        for key in outdated {
+            if let Some(caller) = self.find(view, &key)
+                && caller.identity.has_expired(now)
+            {
+                caller.identity.revoked.begin();
+            }
+        }
+    }
+
+    fn find(&self, view: &StateView, key: &str) -> Option<Arc<KnownCaller>> {
+        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
+        let previous = known.get(key).cloned();
+        drop(known);
+        if let Some(known) = &previous
+            && known.is_current(view)
+        {
+            return previous;
+        }
+        let mut current = read(view, key);
+        if current.is_none() && previous.is_none() {
+            return None;
+        }
+        // All requests of a caller must share the identity in the map, because no other one is ever revoked. Another
+        // request may have stored one meanwhile.
+        let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
+        if let Some(previous) = known.get(key) {
+            if previous.is_current(view) {
+                return Some(Arc::clone(previous));
+            }
+            match &mut current {
+                Some(current) if current.token == previous.token => {
+                    current.identity = previous.identity.update(Arc::clone(&current.identity));
+                }
+                _ => previous.identity.revoked.begin(),
+            }
+        }
+        let current = current.map(Arc::new);
+        match &current {
+            Some(current) => known.insert(key.to_owned(), Arc::clone(current)),
+            None => known.remove(key),
+        };
+        drop(known);
+        current
+    }
+}
+
+/// Finds the owner of a bearer token on a server: one of its own tokens, or one of another issuer.
+///
+/// # Errors
+/// 403 with the reason if the token gives no access, and 503 if it cannot be checked.
+pub(crate) async fn identify(
+    app: &App,
+    timeline: &dyn Timeline,
+    presented: &[u8],
+) -> Result<Arc<Identity>, ApiError> {
+    let now = Timestamp::from(SystemTime::now());
+    let Some(accessor) = Token::accessor_of(presented) else {
+        return app.jwt_callers.find(timeline, presented, now).await;
+    };
+    let found = app.callers.of_token(&timeline.state(), presented, now);
+    found.map_err(|error| {
+        ApiError::permission_denied().because(format!("token {accessor}: {error}"))
+    })
+}
+
+/// Ends the requests of callers that may no longer have them, until the server stops.
+pub(crate) async fn revoke_outdated_callers(app: Arc<App>) {
+    let mut checks = interval(CHECK_INTERVAL);
+    checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut asking: Option<AbortOnDropHandle<()>> = None;
+    loop {
+        tokio::select! {
+            _ = checks.tick() => {}
+            () = app.shutdown.begun() => return,
+        }
+        match &app.backend {
+            Backend::Server(timeline) => {
+                let now = Timestamp::from(SystemTime::now());
+                let view = timeline.state();
+                app.callers.revoke_outdated(&view, now);
+                app.jwt_callers.revoke_outdated(&**timeline, now);
+            }
+            Backend::Relay(upstream) => {
+                app.relay_callers.revoke_expired();
+                // In a task of its own, so that a silent server does not delay the expiry of tokens.
+                if asking.as_ref().is_none_or(|task| task.is_finished()) {
+                    let (app, upstream) = (Arc::clone(&app), Arc::clone(upstream));
+                    asking = Some(AbortOnDropHandle::new(tokio::spawn(async move {
+                        tokio::join!(
+                            app.relay_callers.revoke_outdated(&upstream),
+                            app.relay_applications.revoke_outdated(&upstream),
+                        );
+                    })));
+                }
+            }
+        }
+    }
+}
+
+/// Reads what the records say about a caller.
+fn read(view: &StateView, key: &str) -> Option<KnownCaller> {
+    let mut token = None;
+    let mut secret_version = 0;
+    let mut creator = Creator::default();
+    let grants = if key == ANONYMOUS_POLICY {
+        view.record(&policy_record(key))?;
+        creator.policies = vec![key.to_owned()];
+        grants_of(view, &creator.policies)
+    } else if let Some(id) = key.strip_prefix(applications::RECORD_PREFIX) {
+        let application = applications::find(view, id)?;
+        secret_version = application.secret_version();
+        let Application { policies, role, .. } = application;
+        creator.policies = policies;
+        match creator.policies.is_empty() {
+            true => role.grants(),
+            false => grants_of(view, &creator.policies),
+        }
+    } else {
+        let found = Token::find(view, key)?;
+        key.clone_into(&mut creator.accessor);
+        creator.policies.clone_from(&found.policies);
+        token = Some(found);
+        grants_of(view, &creator.policies)
+    };
+    // An application with a role reads everything.
+    let creator = (!creator.policies.is_empty()).then_some(creator);
+    Some(KnownCaller {
+        identity: Arc::new(Identity {
+            accessor: key.to_owned(),
+            creator,
+            grants: Arc::new(grants),
+            expires: token.as_ref().and_then(|token| token.expires),
+            secret_version,
+            ..Identity::default()
+        }),
+        token,
+        records: AccessRecords::of(view),
+        seen_version: AtomicU64::new(view.records_version()),
+    })
+}

@@ -1,0 +1,200 @@
+//! The callers of a relay, which asks a server whom a token belongs to.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, SystemTime};
+
+use bytes::Bytes;
+use futures_util::stream::{self, StreamExt as _};
+use http::{HeaderMap, Method, StatusCode};
+use serde::de::DeserializeOwned;
+use sha2::{Digest as _, Sha256};
+use tidings_event::Timestamp;
+use tokio::time::Instant;
+
+use crate::access::caller::Identity;
+use crate::backend::upstream::{ForwardRequest, Upstream, UpstreamFailure};
+use crate::error::ApiError;
+use crate::resources::tokens::{CheckedCaller, UNGUARDED_PARAMETER};
+
+/// How long an answer counts. Callers with open requests are checked again after it, so that a revocation reaches the
+/// relay within a second.
+const FRESH: Duration = Duration::from_millis(400);
+/// How long the last answer counts while no server can be reached, so that programs on the node can still publish.
+const USABLE: Duration = Duration::from_secs(60 * 60);
+/// Callers that a relay remembers, in addition to those with open requests.
+const CALLERS_MAX: usize = 10_000;
+/// Callers with open requests that a relay asks about at the same time.
+pub(crate) const CONCURRENT_CHECKS_MAX: usize = 32;
+const ANSWER_BYTES_MAX: usize = 1 << 20;
+
+/// What servers have said about tokens, by the hash of each.
+///
+/// All requests with a token share the identity in the map, and an identity is revoked when it leaves the map.
+pub(crate) struct RelayCallers {
+    known: Mutex<HashMap<[u8; 32], CheckedToken>>,
+    /// Path and query of a check.
+    target: String,
+}
+
+struct CheckedToken {
+    identity: Arc<Identity>,
+    presented: Bytes,
+    /// When the relay asked.
+    checked: Instant,
+}
+
+impl CheckedToken {
+    fn is_in_use(&self) -> bool {
+        Arc::strong_count(&self.identity) > 1
+    }
+}
+
+impl RelayCallers {
+    pub(crate) fn new(requires_token: bool) -> RelayCallers {
+        RelayCallers {
+            known: Mutex::default(),
+            target: match requires_token {
+                true => String::from("/v1/tokens/check"),
+                false => format!("/v1/tokens/check?{UNGUARDED_PARAMETER}=true"),
+            },
+        }
+    }
+
+    /// Finds the owner of a token.
+    ///
+    /// # Errors
+    /// The servers reject the token, or none can be reached and the last answer is too old.
+    pub(crate) async fn find(
+        &self,
+        upstream: &Arc<dyn Upstream>,
+        presented: &[u8],
+    ) -> Result<Arc<Identity>, ApiError> {
+        let hash: [u8; 32] = Sha256::digest(presented).into();
+        if let Some(identity) = self.recent(&hash, FRESH) {
+            return Ok(identity);
+        }
+        let presented = Bytes::copy_from_slice(presented);
+        match self.check(upstream, hash, presented).await {
+            Ok(identity) => identity.ok_or_else(ApiError::permission_denied),
+            Err(failure) => self.recent(&hash, USABLE).ok_or_else(|| failure.into()),
+        }
+    }
+
+    /// Revokes the callers whose tokens have expired, or whose answers are too old. Needs no server.
+    pub(crate) fn revoke_expired(&self) {
+        let now = Timestamp::from(SystemTime::now());
+        self.lock().retain(|_, caller| {
+            let is_valid = caller.checked.elapsed() < USABLE && !caller.identity.has_expired(now);
+            if !is_valid {
+                caller.identity.revoked.begin();
+            }
+            is_valid
+        });
+    }
+
+    /// Asks again about the callers with open requests.
+    pub(crate) async fn revoke_outdated(&self, upstream: &Arc<dyn Upstream>) {
+        let due: Vec<([u8; 32], Bytes)> = (self.lock().iter())
+            .filter(|(_, caller)| caller.is_in_use() && caller.checked.elapsed() >= FRESH)
+            .map(|(hash, caller)| (*hash, caller.presented.clone()))
+            .collect();
+        stream::iter(due)
+            .for_each_concurrent(CONCURRENT_CHECKS_MAX, |(hash, presented)| async move {
+                // A rejection has revoked the caller. Without a server, the last answer counts.
+                let _ = self.check(upstream, hash, presented).await;
+            })
+            .await;
+    }
+
+    /// The caller, if a server has accepted its token within this time.
+    fn recent(&self, hash: &[u8; 32], age_max: Duration) -> Option<Arc<Identity>> {
+        let known = self.lock();
+        let caller = known.get(hash)?;
+        (caller.checked.elapsed() < age_max).then(|| Arc::clone(&caller.identity))
+    }
+
+    /// Asks a server about a token; `None` if the server rejects it.
+    async fn check(
+        &self,
+        upstream: &Arc<dyn Upstream>,
+        hash: [u8; 32],
+        presented: Bytes,
+    ) -> Result<Option<Arc<Identity>>, UpstreamFailure> {
+        let (asked, target) = (Instant::now(), self.target.clone());
+        let answer: Option<CheckedCaller> =
+            request_check(&**upstream, target, presented.clone(), "token_unchecked").await?;
+        let mut known = self.lock();
+        // Requests that arrive together all ask, and the answers have any order.
+        let previous = known.get(&hash);
+        if let Some(newer) = previous.filter(|previous| previous.checked > asked) {
+            return Ok(Some(Arc::clone(&newer.identity)));
+        }
+        let Some(answer) = answer else {
+            if let Some(previous) = known.remove(&hash) {
+                previous.identity.revoked.begin();
+            }
+            return Ok(None);
+        };
+        let mut identity = Arc::new(answer.into_identity());
+        match previous {
+            Some(previous) => identity = previous.identity.update(identity),
+            None if known.len() >= CALLERS_MAX => known.retain(|_, caller| caller.is_in_use()),
+            None => {}
+        }
+        let checked = CheckedToken {
+            identity: Arc::clone(&identity),
+            presented,
+            checked: asked,
+        };
+        known.insert(hash, checked);
+        Ok(Some(identity))
+    }
+
+    fn lock(&self) -> std::sync::MutexGuard<'_, HashMap<[u8; 32], CheckedToken>> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Requests a check from a server. Secrets never leave the servers.
+///
+/// # Errors
+/// No server can be reached, or its answer is useless; then the error has this code.
+pub(crate) async fn request_check<T: DeserializeOwned>(
+    upstream: &dyn Upstream,
+    target: String,
+    presented: Bytes,
+    code: &'static str,
+) -> Result<T, UpstreamFailure> {
+    let request = ForwardRequest {
+        method: Method::POST,
+        target,
+        headers: HeaderMap::new(),
+        body: presented,
+    };
+    let mut response = upstream.forward(request).await?;
+    let rejected = |message: &str| UpstreamFailure::Rejected {
+        status: StatusCode::BAD_GATEWAY,
+        code: code.to_owned(),
+        message: message.to_owned(),
+        retry_after: None,
+    };
+    if response.status == StatusCode::FORBIDDEN {
+        return Err(rejected(
+            "the servers do not let this agent check tokens: give it a token with the policy agent",
+        ));
+    }
+    let unreadable = || {
+        rejected(
+            "the server's answer about the token is unreadable: make sure that the servers have the same version as this agent",
+        )
+    };
+    let mut body = Vec::new();
+    while let Some(piece) = response.body.next().await {
+        body.extend_from_slice(&piece.map_err(|_| unreadable())?);
+        if body.len() > ANSWER_BYTES_MAX {
+            return Err(unreadable());
+        }
+    }
+    serde_json::from_slice(&body).map_err(|_| unreadable())
+}

@@ -1,0 +1,282 @@
+pub(crate) mod past_lists;
+pub(crate) mod payload_validation;
+pub(crate) mod permits;
+
+use std::fmt;
+use std::ops::Deref;
+use std::sync::{Arc, Mutex};
+use std::time::SystemTime;
+
+use axum::extract::FromRequestParts;
+use http::request::Parts;
+use tidings_counters::Counters;
+use tidings_event::{CurrentRules, Rules, Timestamp};
+use tidings_event_types::{PayloadValidatorCache, PayloadValidators, RuleCache};
+use tidings_history::{EventTimes, Indexes};
+use tidings_timeline::{Stamper, StateView};
+use tokio::time::Instant;
+use ulid::Ulid;
+
+use crate::access::audit_log::AuditLog;
+use crate::access::authorizer::Authorizer;
+use crate::access::caller::Caller;
+use crate::access::callers::Callers;
+use crate::access::denial_check::DenialCheck;
+use crate::access::jwt_callers::JwtCallers;
+use crate::access::limits_by_address::LimitsByAddress;
+use crate::access::refusal_log::RefusalLog;
+use crate::access::relay_applications::RelayApplications;
+use crate::access::relay_callers::RelayCallers;
+use crate::access::wrong_tokens::WrongTokens;
+use crate::app::past_lists::PastLists;
+use crate::app::payload_validation::payload_validators;
+use crate::app::permits::Permits;
+use crate::backend::Backend;
+use crate::backend::current_rules::current_rules;
+use crate::backend::pool::Pool;
+use crate::backend::relay_catalog::RelayCatalog;
+use crate::backend::status_source::StatusSource;
+use crate::backend::timeline::Timeline;
+use crate::config::ApiConfig;
+use crate::error::ApiError;
+use crate::metrics::Metrics;
+use crate::resources::history::QuestionSlots;
+use crate::shutdown::ShutdownSignal;
+
+/// `Source` of events that a publisher sends over HTTP without one.
+const SOURCE: &str = "api";
+
+/// State that a server hands over to its successor when the configuration changes, so that metrics
+/// continue and limits apply to both servers together.
+#[derive(Clone)]
+pub struct ApiShared {
+    pub(crate) counters: Counters,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) started: Instant,
+    pub(crate) pool: Option<Arc<dyn Pool>>,
+    pub(crate) status_sources: Vec<Arc<dyn StatusSource>>,
+    pub(crate) payload_validators: Arc<PayloadValidatorCache>,
+    rule_cache: Arc<RuleCache>,
+    relay_catalog: Arc<RelayCatalog>,
+    pub(crate) indexes: Option<Arc<Indexes>>,
+    question_slots: Arc<QuestionSlots>,
+    limits_by_address: Arc<LimitsByAddress>,
+    wrong_tokens: Arc<WrongTokens>,
+}
+
+impl ApiShared {
+    /// The state of an agent that starts now.
+    pub fn new() -> ApiShared {
+        let (payload_validators, rule_cache) = (Arc::default(), Arc::default());
+        let catalog = RelayCatalog::new(Arc::clone(&payload_validators), Arc::clone(&rule_cache));
+        ApiShared {
+            counters: Counters::default(),
+            metrics: Arc::new(Metrics::default()),
+            started: Instant::now(),
+            pool: None,
+            status_sources: Vec::new(),
+            payload_validators,
+            rule_cache,
+            relay_catalog: Arc::new(catalog),
+            indexes: None,
+            question_slots: Arc::default(),
+            limits_by_address: Arc::default(),
+            wrong_tokens: Arc::default(),
+        }
+    }
+
+    /// Adds the pool that the agent belongs to.
+    pub fn with_pool(self, pool: Arc<dyn Pool>) -> ApiShared {
+        ApiShared {
+            pool: Some(pool),
+            ..self
+        }
+    }
+
+    /// Adds the indexes of the history. Without them, questions read all of it.
+    pub fn with_indexes(self, indexes: Arc<Indexes>) -> ApiShared {
+        ApiShared {
+            indexes: Some(indexes),
+            ..self
+        }
+    }
+
+    /// The validators of event payloads, for other inputs that accept events from programs.
+    pub fn payload_validators(&self) -> Arc<PayloadValidatorCache> {
+        Arc::clone(&self.payload_validators)
+    }
+
+    /// The rules of registered types, for other readers of the timeline.
+    pub fn rule_cache(&self) -> Arc<RuleCache> {
+        Arc::clone(&self.rule_cache)
+    }
+
+    /// The rules that apply on an agent with this backend, also after they change.
+    pub fn current_rules(&self, backend: &Backend) -> Arc<dyn CurrentRules> {
+        current_rules(backend, self.rule_cache())
+    }
+
+    /// Fetches the validators and the rules on a relay.
+    pub fn relay_catalog(&self) -> Arc<RelayCatalog> {
+        Arc::clone(&self.relay_catalog)
+    }
+
+    /// Adds a component to `/v1/status` and `/v1/metrics`.
+    pub fn with_status_source(mut self, source: Arc<dyn StatusSource>) -> ApiShared {
+        self.status_sources.push(source);
+        self
+    }
+}
+
+impl fmt::Debug for ApiShared {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ApiShared").finish_non_exhaustive()
+    }
+}
+
+impl Default for ApiShared {
+    fn default() -> ApiShared {
+        ApiShared::new()
+    }
+}
+
+/// The state that all handlers share.
+pub(crate) struct App {
+    pub(crate) config: ApiConfig,
+    pub(crate) backend: Backend,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) authorizer: Authorizer,
+    pub(crate) denial_check: DenialCheck,
+    pub(crate) callers: Callers,
+    pub(crate) counters: Counters,
+    pub(crate) jwt_callers: JwtCallers,
+    pub(crate) refusal_log: RefusalLog,
+    pub(crate) relay_callers: RelayCallers,
+    pub(crate) relay_applications: RelayApplications,
+    pub(crate) audit_log: AuditLog,
+    pub(crate) shutdown: ShutdownSignal,
+    pub(crate) started: Instant,
+    pub(crate) permits: Permits,
+    pub(crate) past_lists: Arc<PastLists>,
+    /// The Serf pool, unless the agent belongs to none.
+    pub(crate) pool: Option<Arc<dyn Pool>>,
+    pub(crate) status_sources: Vec<Arc<dyn StatusSource>>,
+    pub(crate) event_times: Arc<Mutex<EventTimes>>,
+    pub(crate) indexes: Option<Arc<Indexes>>,
+    pub(crate) question_slots: Arc<QuestionSlots>,
+    pub(crate) limits_by_address: Arc<LimitsByAddress>,
+    pub(crate) wrong_tokens: Arc<WrongTokens>,
+    payload_validators: Arc<PayloadValidatorCache>,
+    current_rules: Arc<dyn CurrentRules>,
+    pub(crate) relay_catalog: Arc<RelayCatalog>,
+}
+
+impl App {
+    pub(crate) fn new(backend: Backend, config: ApiConfig, shared: &ApiShared) -> App {
+        App {
+            authorizer: Authorizer::new(&config.http),
+            denial_check: DenialCheck::default(),
+            callers: Callers::default(),
+            counters: shared.counters.clone(),
+            jwt_callers: JwtCallers::new(config.delivery.networks.proxy().cloned()),
+            refusal_log: RefusalLog::default(),
+            relay_callers: RelayCallers::new(config.http.token.is_some()),
+            relay_applications: RelayApplications::default(),
+            audit_log: AuditLog::default(),
+            current_rules: shared.current_rules(&backend),
+            relay_catalog: shared.relay_catalog(),
+            config,
+            backend,
+            metrics: Arc::clone(&shared.metrics),
+            shutdown: ShutdownSignal::default(),
+            started: shared.started,
+            permits: Permits::new(),
+            past_lists: Arc::default(),
+            pool: shared.pool.clone(),
+            status_sources: shared.status_sources.clone(),
+            event_times: Arc::default(),
+            indexes: shared.indexes.clone(),
+            question_slots: Arc::clone(&shared.question_slots),
+            limits_by_address: Arc::clone(&shared.limits_by_address),
+            wrong_tokens: Arc::clone(&shared.wrong_tokens),
+            payload_validators: shared.payload_validators(),
+        }
+    }
+
+    /// Adds `Id`, `Time`, `Node` and `Source` to the events of one request or connection that lack them, and names the
+    /// caller as their publisher.
+    pub(crate) fn stamper_for(&self, caller: &Caller) -> Stamper {
+        self.stamper()
+            .with_publisher(caller.identity().accessor.as_str())
+    }
+
+    /// Adds `Id`, `Time`, `Node` and `Source` to events that lack them.
+    pub(crate) fn stamper(&self) -> Stamper {
+        let mut stamper = Stamper::new(
+            self.config.node_name.as_str(),
+            SOURCE,
+            Ulid::generate().random(),
+        );
+        stamper.set_time(Timestamp::from(SystemTime::now()));
+        stamper
+    }
+
+    /// The rules for sentences, severities, subjects and nodes that apply now.
+    pub(crate) fn rules(&self) -> Rules {
+        self.current_rules.current()
+    }
+
+    /// The same for readers that do not end.
+    pub(crate) fn current_rules(&self) -> Arc<dyn CurrentRules> {
+        Arc::clone(&self.current_rules)
+    }
+
+    pub(crate) fn payload_validators(&self) -> Arc<PayloadValidators> {
+        payload_validators(&self.backend, &self.payload_validators)
+    }
+}
+
+impl fmt::Debug for App {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("App")
+            .field("config", &self.config)
+            .finish_non_exhaustive()
+    }
+}
+
+/// The [`App`] of a server, for handlers that need the timeline. On a relay the router forwards their
+/// requests to a server instead.
+pub(crate) struct ServerApp {
+    app: Arc<App>,
+    pub(crate) timeline: Arc<dyn Timeline>,
+}
+
+impl ServerApp {
+    pub(crate) fn state(&self) -> Arc<StateView> {
+        self.timeline.state()
+    }
+}
+
+impl Deref for ServerApp {
+    type Target = App;
+
+    fn deref(&self) -> &App {
+        &self.app
+    }
+}
+
+impl FromRequestParts<Arc<App>> for ServerApp {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(_: &mut Parts, app: &Arc<App>) -> Result<ServerApp, ApiError> {
+        match &app.backend {
+            Backend::Server(timeline) => Ok(ServerApp {
+                app: Arc::clone(app),
+                timeline: Arc::clone(timeline),
+            }),
+            Backend::Relay(_) => Err(ApiError::internal(
+                "this route needs the timeline, which a relay does not store: ask a server",
+            )),
+        }
+    }
+}

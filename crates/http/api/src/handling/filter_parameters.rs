@@ -1,0 +1,89 @@
+//! The parameters `topic`, `namespace`, `severity`, `filter` and `search`, which select events, and `summary`.
+
+use tidings_event::{Expression, ExpressionError, Filter, NamespaceSet, Severity, TopicSet};
+
+use crate::access::caller::Caller;
+use crate::app::App;
+use crate::error::{ApiError, excerpt};
+use crate::protocol::query_parameters::QueryParameters;
+
+/// Parses all parameters `topic`.
+pub(crate) fn parse_topics(
+    query: &QueryParameters<'_>,
+    topics_max: usize,
+) -> Result<TopicSet, ApiError> {
+    let topics: Vec<&str> = query.all("topic").collect();
+    if topics.len() > topics_max {
+        return Err(ApiError::bad_request(
+            "too_many_topics",
+            format!(
+                "the request names {} topics: at most {topics_max} are allowed",
+                topics.len()
+            ),
+        ));
+    }
+    Ok(TopicSet::parse(topics))
+}
+
+/// Compiles the parameters `filter` and `search`, on a thread where a slow compilation delays no other request.
+pub(crate) async fn compile_filter(
+    query: &QueryParameters<'_>,
+) -> Result<Option<Expression>, ApiError> {
+    let filter = query.get("filter").map(str::to_owned);
+    let search = query.get("search").map(str::to_owned);
+    if filter.is_none() && search.is_none() {
+        return Ok(None);
+    }
+    let compile = move || {
+        let expression = filter.map(|text| Expression::compile(&text)).transpose()?;
+        match search {
+            Some(search) => Expression::with_search(expression, &search).map(Some),
+            None => Ok(expression),
+        }
+    };
+    tokio::task::spawn_blocking(compile)
+        .await
+        .map_err(|_| ApiError::internal("the filter could not be compiled"))?
+        .map_err(|error| {
+            let code = match error {
+                ExpressionError::Search(_) => "search_invalid",
+                _ => "filter_invalid",
+            };
+            ApiError::bad_request(code, error.to_string())
+        })
+}
+
+/// Parses the parameter `severity`: the lowest severity of the events that a client wants.
+pub(crate) fn parse_severity(query: &QueryParameters<'_>) -> Result<Severity, ApiError> {
+    let severity = query
+        .get("severity")
+        .map(str::parse::<Severity>)
+        .transpose();
+    let severity =
+        severity.map_err(|error| ApiError::bad_request("severity_invalid", error.to_string()))?;
+    Ok(severity.unwrap_or_default())
+}
+
+/// Parses the parameter `summary`: whether each event or entry gets the field `Summary`.
+pub(crate) fn wants_summaries(query: &QueryParameters<'_>) -> Result<bool, ApiError> {
+    query.flag("summary").map_err(|value| {
+        let message = format!("summary={} is neither true nor false", excerpt(value));
+        ApiError::bad_request("summary_invalid", message)
+    })
+}
+
+/// Parses the parameters `topic`, `namespace`, `severity`, `filter` and `search`. The result has the current rules, and
+/// matches only events that the caller may see.
+pub(crate) async fn parse_filter(
+    query: &QueryParameters<'_>,
+    app: &App,
+    caller: &Caller,
+) -> Result<Filter, ApiError> {
+    let topics = parse_topics(query, app.config.stream.topics_max)?;
+    caller.check_read(query.all("topic"), query.first("namespace"))?;
+    let severity = parse_severity(query)?;
+    let expression = compile_filter(query).await?;
+    let namespaces = NamespaceSet::parse(query.first("namespace"));
+    let filter = Filter::new(topics, namespaces, expression).at_least(severity);
+    Ok(caller.limit(filter.with_rules(app.rules())))
+}

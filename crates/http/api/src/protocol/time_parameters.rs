@@ -1,0 +1,112 @@
+//! Parameters that are points in time, in all forms that people type.
+//!
+//! The parameter `tz` names the time zone. `now` replaces the server's clock, so that `since=2h` means the same for
+//! all pages of one question.
+
+use std::ops::Range;
+use std::time::SystemTime;
+
+use jiff::fmt::temporal::DateTimeParser;
+use jiff::tz::TimeZone;
+use tidings_event::Timestamp;
+use tidings_typed_time::{TypedTime, resolve_range};
+
+use crate::error::{ApiError, excerpt};
+use crate::protocol::query_parameters::QueryParameters;
+
+/// The time in the parameter `name`, if there is one.
+pub(crate) fn parse_time(
+    query: &QueryParameters<'_>,
+    name: &str,
+) -> Result<Option<Timestamp>, ApiError> {
+    let Some(typed) = parse_typed(query, name)? else {
+        return Ok(None);
+    };
+    let zone = parse_zone(query, &[Some(typed)])?;
+    Ok(Some(typed.resolve(parse_now(query)?, &zone)))
+}
+
+/// The range from `since` to `until`. Without one of them, it is open at that end.
+pub(crate) fn parse_time_range(query: &QueryParameters<'_>) -> Result<Range<Timestamp>, ApiError> {
+    let (since, until) = (parse_typed(query, "since")?, parse_typed(query, "until")?);
+    let zone = parse_zone(query, &[since, until])?;
+    let (since, until) = resolve_range(since, until, parse_now(query)?, &zone)
+        .map_err(|error| ApiError::bad_request("range_invalid", error.to_string()))?;
+    Ok(since.unwrap_or(Timestamp::MIN)..until.unwrap_or(Timestamp::MAX))
+}
+
+fn parse_typed(query: &QueryParameters<'_>, name: &str) -> Result<Option<TypedTime>, ApiError> {
+    let parse = |text: &str| {
+        text.parse::<TypedTime>().map_err(|error| {
+            let message = format!("{name}={}: {error}", excerpt(text));
+            ApiError::bad_request("time_invalid", message)
+        })
+    };
+    query.get(name).map(parse).transpose()
+}
+
+fn parse_now(query: &QueryParameters<'_>) -> Result<Timestamp, ApiError> {
+    match query.get("now") {
+        None => Ok(SystemTime::now().into()),
+        Some(text) => text
+            .parse()
+            .map_err(|error| ApiError::bad_request("time_invalid", format!("now: {error}"))),
+    }
+}
+
+/// The zone of these times. If none is local, a server without a database of time zones can read them too.
+fn parse_zone(
+    query: &QueryParameters<'_>,
+    times: &[Option<TypedTime>],
+) -> Result<TimeZone, ApiError> {
+    let is_needed = times.iter().flatten().any(|time| time.is_local());
+    let Some(text) = query.get("tz").filter(|_| is_needed) else {
+        return Ok(TimeZone::UTC);
+    };
+    // Reads names and offsets, but also rules in the format of POSIX.
+    DateTimeParser::new().parse_time_zone(text).map_err(|_| {
+        ApiError::bad_request(
+            "time_invalid",
+            format!(
+                "tz={} is not in the server's database of time zones: use a name such as Europe/Berlin, or an offset such as -05:00 or %2B05:30, or install tzdata on the server",
+                excerpt(text)
+            ),
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn time_of(query: &str) -> Option<String> {
+        let time = parse_time(&QueryParameters::parse(Some(query)), "at").ok()?;
+        time.map(|time| time.to_string())
+    }
+
+    #[test]
+    fn local_times_are_in_utc_unless_tz_names_a_zone() {
+        assert_eq!(
+            time_of("at=2026-12-25+14:30").unwrap(),
+            "2026-12-25T14:30:00.000000Z"
+        );
+        assert_eq!(
+            time_of("at=2026-12-25+14:30&tz=Europe/Berlin").unwrap(),
+            "2026-12-25T13:30:00.000000Z"
+        );
+        assert_eq!(
+            time_of("at=today&tz=%2B05:30&now=2026-12-25T20:00:00Z").unwrap(),
+            "2026-12-25T18:30:00.000000Z"
+        );
+        assert_eq!(time_of("at=today&tz=Europe/Atlantis"), None);
+        assert!(time_of("at=2h&tz=Europe/Atlantis").is_some());
+        assert_eq!(time_of("at=soon"), None);
+    }
+
+    #[test]
+    fn ranges_are_open_by_default_and_never_empty() {
+        let range = |query| parse_time_range(&QueryParameters::parse(Some(query))).ok();
+        assert_eq!(range(""), Some(Timestamp::MIN..Timestamp::MAX));
+        assert_eq!(range("since=1h&until=2h"), None);
+    }
+}

@@ -1,0 +1,334 @@
+//! `/v1/apps`: applications with their own secret and role, as an alternative to the agents' token.
+
+use axum::body::Body;
+use axum::extract::{Path, Request};
+use axum::response::Response;
+use bytes::Bytes;
+use http::StatusCode;
+use http::request::Parts;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+use std::sync::Arc;
+use std::time::SystemTime;
+use tidings_access::{Grants, Level, Permission, Rights};
+use tidings_event::Timestamp;
+use tidings_timeline::StateView;
+use tracing::info;
+
+use crate::access::app_token::{AppRejection, AppToken};
+use crate::access::audit_log::AuditDetails;
+use crate::access::authorizer::Denied;
+use crate::access::caller::Identity;
+use crate::app::{App, ServerApp};
+use crate::backend::Backend;
+use crate::error::ApiError;
+use crate::handling::freshness::read_latest_state;
+use crate::handling::propose::change_record;
+use crate::handling::request_body::read_body;
+use crate::protocol::query_parameters::QueryParameters;
+use crate::protocol::response::json_response;
+use crate::resources::policies::{check_policies, warn_if_unguarded};
+use crate::resources::tokens::CheckedCaller;
+
+/// Prefix of the applications' record names. Stored in the timeline, so it must not change.
+pub(crate) const RECORD_PREFIX: &str = "app/";
+const ID_BYTES_MAX: usize = 64;
+/// A key shorter than the hash output weakens HMAC-SHA-256 (RFC 7518, section 3.2).
+const SECRET_BYTES_MIN: usize = 32;
+const SECRET_BYTES_MAX: usize = 1_024;
+const APPLICATIONS_MAX: usize = 1_000;
+/// Largest token that a relay may ask about.
+const TOKEN_CHECK_BYTES_MAX: usize = 4_096;
+/// Parameter of relays that understand [`TokenCheck::Permitted`].
+pub(crate) const POLICIES_PARAMETER: &str = "policies";
+
+/// The permissions of an application. Each role includes those of the previous ones.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Role {
+    /// Follow events, and read the state and the status.
+    #[default]
+    Read,
+    /// Publish events and change the state.
+    Write,
+    /// Change servers, webhooks and settings; save and restore snapshots.
+    Operate,
+}
+
+/// The stored record of an application.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Application {
+    secret: String,
+    pub(crate) role: Role,
+    /// If there are any, they apply instead of the role.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) policies: Vec<String>,
+}
+
+/// The body of `PUT /v1/apps/{id}`.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+struct ApplicationChange {
+    /// Required for a new application.
+    secret: Option<String>,
+    role: Option<Role>,
+    policies: Option<Vec<String>>,
+}
+
+/// The result of a token check, which relays request from a server.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum TokenCheck {
+    /// The signature is valid, and so is the time. Earlier versions know only this, without policies.
+    Good(Role),
+    /// The same, with the permissions of the application.
+    Permitted(CheckedCaller),
+    #[serde(rename = "Refused")]
+    Rejected(AppRejection),
+    /// No application has signed the token.
+    Unknown,
+    /// The application does not exist any more.
+    Removed,
+}
+
+// === impl Application ===
+
+impl Application {
+    /// A number that changes with the secret. Relays get it, so it is too short to help with finding the secret.
+    pub(crate) fn secret_version(&self) -> u32 {
+        let hash = Sha256::digest(format!("version {}", self.secret));
+        u32::from_le_bytes([hash[0], hash[1], hash[2], hash[3]])
+    }
+}
+
+// === impl Role ===
+
+impl Role {
+    /// The permissions of the role. No role may manage access: such an application could give itself every permission.
+    pub(crate) fn grants(self) -> Grants {
+        let mut permissions = vec![Permission::Read];
+        if self >= Role::Write {
+            permissions.extend([Permission::Publish, Permission::Write]);
+        }
+        let level = match self {
+            Role::Read | Role::Write => Level::Read,
+            Role::Operate => Level::Write,
+        };
+        let rights = Rights {
+            access: Level::None,
+            ..Rights::all(level)
+        };
+        Grants::for_all_events(permissions, rights)
+    }
+}
+
+/// Finds the application that has signed a token.
+///
+/// # Errors
+/// No application has signed it, or it is not valid now.
+pub(crate) async fn identify(
+    app: &App,
+    token: &AppToken<'_>,
+    presented: &[u8],
+) -> Result<Arc<Identity>, ApiError> {
+    let timeline = match &app.backend {
+        Backend::Server(timeline) => timeline,
+        Backend::Relay(upstream) => {
+            let applications = &app.relay_applications;
+            return applications.identify(upstream, token, presented).await;
+        }
+    };
+    let view = timeline.state();
+    let identity = app.callers.of_application(&view, token.application());
+    match (check_token(&view, token), identity) {
+        (Ok(_), Some(identity)) => Ok(identity),
+        (Err(Some(rejection)), _) => Err(Denied::Application(rejection).into()),
+        _ => Err(Denied::WrongToken.into()),
+    }
+}
+
+/// Checks that a token was signed for this request. The signature covers the body, so this reads the whole body.
+pub(crate) async fn verify_request(
+    app: &App,
+    token: &AppToken<'_>,
+    parts: &Parts,
+    body: &mut Body,
+) -> Result<(), ApiError> {
+    let whole = std::mem::take(body);
+    let whole = read_body(app, whole, app.config.publish.body_bytes).await?;
+    *body = Body::from(Bytes::copy_from_slice(&whole));
+    let verified = token.verify_request(parts, &whole);
+    verified.map_err(|rejection| Denied::Application(rejection).into())
+}
+
+/// Verifies the signature and the time of a token. The error is `None` if no application has signed it.
+fn check_token(
+    view: &StateView,
+    token: &AppToken<'_>,
+) -> Result<Application, Option<AppRejection>> {
+    let application = find(view, token.application()).ok_or(None)?;
+    if !token.is_signed_with(&application.secret) {
+        return Err(None);
+    }
+    let now = Timestamp::from(SystemTime::now()).as_unix_micros() as f64 / 1e6;
+    token.verify_time(now)?;
+    Ok(application)
+}
+
+/// `POST /v1/apps/{id}/check`, for relays: the body is a token. An empty body asks whether the application, whose token
+/// the relay has checked before, still has the same permissions.
+pub(crate) async fn check(
+    app: ServerApp,
+    Path(id): Path<String>,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let query = QueryParameters::parse(request.uri().query());
+    let knows_policies = query.flag(POLICIES_PARAMETER) == Ok(true);
+    let presented = read_body(&app, request.into_body(), TOKEN_CHECK_BYTES_MAX).await?;
+    let view = app.state();
+    let mut check = check_for_relay(&app, &view, &id, &presented, knows_policies);
+    if matches!(check, TokenCheck::Unknown | TokenCheck::Removed) {
+        let version = view.records_version();
+        if (app.denial_check.is_outdated(&*app.timeline, version)).await? {
+            check = check_for_relay(&app, &app.state(), &id, &presented, knows_policies);
+        }
+    }
+    Ok(json_response(&json!(check)))
+}
+
+fn check_for_relay(
+    app: &App,
+    view: &StateView,
+    id: &str,
+    presented: &[u8],
+    knows_policies: bool,
+) -> TokenCheck {
+    let permitted = |id: &str| {
+        let identity = app.callers.of_application(view, id);
+        identity.map_or(TokenCheck::Removed, |identity| {
+            TokenCheck::Permitted(CheckedCaller::from(&*identity))
+        })
+    };
+    match AppToken::parse(presented) {
+        None if presented.is_empty() && knows_policies => permitted(id),
+        None => TokenCheck::Unknown,
+        Some(token) => match check_token(view, &token) {
+            Ok(_) if knows_policies => permitted(token.application()),
+            // The relay knows roles only, and these policies may permit less.
+            Ok(application) if !application.policies.is_empty() => {
+                TokenCheck::Rejected(AppRejection::Role)
+            }
+            Ok(application) => TokenCheck::Good(application.role),
+            Err(rejection) => rejection.map_or(TokenCheck::Unknown, TokenCheck::Rejected),
+        },
+    }
+}
+
+/// `GET /v1/apps`.
+pub(crate) async fn list(app: ServerApp) -> Result<Response, ApiError> {
+    let view = read_latest_state(&app).await?;
+    let all = view.records(RECORD_PREFIX).map(|(name, record)| {
+        let id = &name[RECORD_PREFIX.len()..];
+        let application = parse_record(&record.value);
+        let (role, policies) = application.map(|it| (it.role, it.policies)).unzip();
+        json!({ "Id": id, "Role": role, "Policies": policies.unwrap_or_default() })
+    });
+    Ok(json_response(
+        &json!({ "Applications": all.collect::<Value>() }),
+    ))
+}
+
+/// `PUT /v1/apps/{id}`.
+pub(crate) async fn put(
+    app: ServerApp,
+    Path(id): Path<String>,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let invalid = |message: String| ApiError::bad_request("application_invalid", message);
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.@".contains(&byte);
+    if !(1..=ID_BYTES_MAX).contains(&id.len()) || !id.bytes().all(is_allowed) {
+        return Err(invalid(format!(
+            "invalid application ID: use 1 to {ID_BYTES_MAX} characters of a-z, A-Z, 0-9, '-', '_', '.' and '@'"
+        )));
+    }
+    let body = read_body(&app, request.into_body(), app.config.publish.body_bytes).await?;
+    let change: ApplicationChange =
+        serde_json::from_slice(&body).map_err(|error| invalid(error.to_string()))?;
+    let view = read_latest_state(&app).await?;
+    let previous = find(&view, &id);
+    if previous.is_none() && view.records(RECORD_PREFIX).count() >= APPLICATIONS_MAX {
+        return Err(invalid(format!(
+            "there are {APPLICATIONS_MAX} applications, which is the maximum: remove one first"
+        )));
+    }
+    let (old_secret, old_role, old_policies) = match previous {
+        Some(previous) => (
+            Some(previous.secret),
+            Some(previous.role),
+            previous.policies,
+        ),
+        None => (None, None, Vec::new()),
+    };
+    let secret = change.secret.or(old_secret).ok_or_else(|| {
+        invalid("a new application needs a Secret, with which it signs its tokens".to_owned())
+    })?;
+    if !(SECRET_BYTES_MIN..=SECRET_BYTES_MAX).contains(&secret.len()) {
+        return Err(invalid(format!(
+            "Secret has {} bytes: use {SECRET_BYTES_MIN} to {SECRET_BYTES_MAX}",
+            secret.len()
+        )));
+    }
+    if change.role.is_some() && change.policies.is_none() && !old_policies.is_empty() {
+        return Err(invalid(String::from(
+            "the application has policies, which apply instead of a role: also send \"Policies\":[] to remove them",
+        )));
+    }
+    let role = change.role.or(old_role).unwrap_or_default();
+    let policies = change.policies.unwrap_or(old_policies);
+    check_policies(&view, &policies)?;
+    let record = serde_json::to_vec(&Application {
+        secret,
+        role,
+        policies: policies.clone(),
+    });
+    let record = record.map_err(|error| ApiError::internal(error.to_string()))?;
+    write(&app, &id, Some(&record)).await?;
+    info!(application = id, ?role, "added or changed an application");
+    let mut description = json!({ "Id": id, "Role": role, "Policies": policies });
+    warn_if_unguarded(&app, &mut description);
+    let mut response = json_response(&description);
+    response.extensions_mut().insert(AuditDetails {
+        target: None,
+        details: description,
+    });
+    Ok(response)
+}
+
+/// `DELETE /v1/apps/{id}`.
+pub(crate) async fn delete(app: ServerApp, Path(id): Path<String>) -> Result<Response, ApiError> {
+    if !write(&app, &id, None).await? {
+        return Err(ApiError::new(
+            StatusCode::NOT_FOUND,
+            "no_application",
+            format!("there is no application {id:?}: tidings app list shows all"),
+        ));
+    }
+    info!(application = id, "removed an application");
+    Ok(json_response(&json!({ "Done": true })))
+}
+
+async fn write(app: &App, id: &str, value: Option<&[u8]>) -> Result<bool, ApiError> {
+    let name = format!("{RECORD_PREFIX}{id}");
+    change_record(app, &name, value, "application_invalid").await
+}
+
+pub(crate) fn find(view: &StateView, id: &str) -> Option<Application> {
+    let record = view.record(&format!("{RECORD_PREFIX}{id}"))?;
+    parse_record(&record.value)
+}
+
+/// `None` for a record that another version wrote in an unknown form: it grants no access.
+fn parse_record(value: &[u8]) -> Option<Application> {
+    serde_json::from_slice(value).ok()
+}

@@ -1,0 +1,175 @@
+//! `/v1/catalog`: the event types that programs registered, and those of GlusterFS.
+
+use axum::extract::{Path, RawQuery, Request};
+use axum::response::Response;
+use http::StatusCode;
+use serde_json::{Value, json};
+use tidings_event::{NewEvent, OwnedNewEvent};
+use tidings_event_types::{
+    RegisterTypeError, RegisteredType, TYPES_MAX, registered_type_records, registered_types_from,
+    rules_record_name, type_record_name,
+};
+use tidings_gluster::Catalog;
+use tidings_timeline::StateView;
+use tracing::info;
+
+use crate::app::ServerApp;
+use crate::error::{ApiError, excerpt};
+use crate::handling::freshness::{read_latest_state, read_state};
+use crate::handling::item_list::ItemList;
+use crate::handling::propose::change_records;
+use crate::handling::request_body::read_body;
+use crate::protocol::query_parameters::QueryParameters;
+use crate::protocol::response::json_response;
+
+/// `GET /v1/catalog`; with `checked=true` only the types that relays need. Types have their rules only with `rules=true`,
+/// because relays and command lines of earlier versions reject unknown fields.
+pub(crate) async fn list(app: ServerApp, RawQuery(query): RawQuery) -> Result<Response, ApiError> {
+    let parameters = QueryParameters::parse(query.as_deref());
+    let is_checked = parameters.first("checked") == Some("true");
+    let with_rules = parameters.flag("rules").map_err(|value| {
+        let message = format!("rules={} is neither true nor false", excerpt(value));
+        ApiError::bad_request("flag_invalid", message)
+    })?;
+    let gluster = || Catalog::get().iter().collect::<Vec<_>>();
+    let list = ItemList {
+        property: "Types",
+        others: match is_checked {
+            true => Vec::new(),
+            false => vec![("Gluster", json!(gluster()))],
+        },
+        find: Box::new(move |view, first| {
+            find(view, first, with_rules, |registered| {
+                !is_checked || registered.check || !registered.rules.is_null()
+            })
+        }),
+    };
+    list.respond(app, query.as_deref()).await
+}
+
+/// The first wanted type whose name is not less than this one.
+fn find(
+    view: &StateView,
+    first: &str,
+    with_rules: bool,
+    is_wanted: impl Fn(&RegisteredType) -> bool,
+) -> Option<(String, Value)> {
+    let types = registered_types_from(view, first);
+    let mut types = types.map(|(name, registered)| match with_rules {
+        true => (name, registered.with_rules_from(view)),
+        false => (name, registered),
+    });
+    let (name, found) = types.find(|(_, registered)| is_wanted(registered))?;
+    Some((name.to_owned(), json!(found)))
+}
+
+/// `GET /v1/catalog/{topic}/{type}`.
+pub(crate) async fn get(
+    app: ServerApp,
+    Path((topic, r#type)): Path<(String, String)>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    let view = read_state(&app, query.as_deref()).await?;
+    let record = view.record(&type_record_name(&topic, &r#type));
+    let found = record.and_then(|record| serde_json::from_slice(&record.value).ok());
+    let found: RegisteredType = found.ok_or_else(|| not_registered(&topic, &r#type))?;
+    Ok(json_response(&json!(found.with_rules_from(&view))))
+}
+
+/// `PUT /v1/catalog/{topic}/{type}`.
+pub(crate) async fn put(
+    app: ServerApp,
+    Path((topic, r#type)): Path<(String, String)>,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let body = read_body(&app, request.into_body(), app.config.publish.body_bytes).await?;
+    let given: RegisteredType = serde_json::from_slice(&body)
+        .map_err(|error| ApiError::bad_request("type_invalid", error.to_string()))?;
+    for (field, in_body, in_path) in [
+        ("Topic", &given.topic, &topic),
+        ("Type", &given.r#type, &r#type),
+    ] {
+        if !in_body.is_empty() && in_body != in_path {
+            return Err(ApiError::bad_request(
+                "type_invalid",
+                format!(
+                    "{field} in the body differs from the path: correct one of them, or remove the field"
+                ),
+            ));
+        }
+    }
+    // An event must be able to have this topic and type.
+    let event = OwnedNewEvent::new(&*topic, &*r#type);
+    let event =
+        serde_json::to_vec(&event).map_err(|error| ApiError::internal(error.to_string()))?;
+    NewEvent::parse(&event)?.check(&app.config.limits)?;
+    let registered = RegisteredType {
+        topic,
+        r#type,
+        ..given
+    };
+    let record = registered.to_record()?;
+    let rules = registered.to_rules_record()?;
+    let name = type_record_name(&registered.topic, &registered.r#type);
+    let view = read_latest_state(&app).await?;
+    if view.record(&name).is_none() && registered_type_records(&view).count >= TYPES_MAX {
+        return Err(RegisterTypeError::TooMany.into());
+    }
+    let (topic, r#type) = (&registered.topic, &registered.r#type);
+    change(&app, topic, r#type, Some(&record), rules.as_deref()).await?;
+    info!(topic, r#type, "registered an event type");
+    Ok(json_response(&json!(registered)))
+}
+
+/// `DELETE /v1/catalog/{topic}/{type}`.
+pub(crate) async fn delete(
+    app: ServerApp,
+    Path((topic, r#type)): Path<(String, String)>,
+) -> Result<Response, ApiError> {
+    match change(&app, &topic, &r#type, None, None).await? {
+        true => Ok(json_response(&json!({ "Done": true }))),
+        false => Err(not_registered(&topic, &r#type)),
+    }
+}
+
+/// Changes the records of a type, and waits until this server applies the change: the client may read it next.
+async fn change(
+    app: &ServerApp,
+    topic: &str,
+    r#type: &str,
+    record: Option<&[u8]>,
+    rules: Option<&[u8]>,
+) -> Result<bool, ApiError> {
+    let changes = [
+        (&*rules_record_name(topic, r#type), rules),
+        (&*type_record_name(topic, r#type), record),
+    ];
+    let is_changed = change_records(app, &changes, "type_invalid").await?;
+    if is_changed {
+        read_latest_state(app).await?;
+    }
+    Ok(is_changed)
+}
+
+fn not_registered(topic: &str, r#type: &str) -> ApiError {
+    ApiError::new(
+        StatusCode::NOT_FOUND,
+        "no_type",
+        format!(
+            "the type {type:?} of topic {topic:?} is not registered: GET /v1/catalog lists all types"
+        ),
+    )
+}
+
+impl From<RegisterTypeError> for ApiError {
+    fn from(error: RegisterTypeError) -> ApiError {
+        let (status, code) = match error {
+            RegisterTypeError::Schema { .. } => (StatusCode::BAD_REQUEST, "schema_invalid"),
+            RegisterTypeError::Rules(_) => (StatusCode::BAD_REQUEST, "rules_invalid"),
+            RegisterTypeError::NothingToCheck => (StatusCode::BAD_REQUEST, "schema_missing"),
+            RegisterTypeError::TooLarge { .. } => (StatusCode::PAYLOAD_TOO_LARGE, "type_too_large"),
+            RegisterTypeError::TooMany => (StatusCode::INSUFFICIENT_STORAGE, "too_many_types"),
+        };
+        ApiError::new(status, code, error.to_string())
+    }
+}

@@ -1,0 +1,102 @@
+//! `GET /v1/peers` and `POST /v1/listen`, as specified by the design of GlusterFS events: clients find other
+//! servers, and servers forward events to each other.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::State;
+use axum::response::Response;
+use bytes::BytesMut;
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use tidings_gluster::GlusterEvent;
+
+use crate::access::caller::Caller;
+use crate::app::App;
+use crate::backend::pool::PoolMember;
+use crate::error::ApiError;
+use crate::handling::request_body::read_body;
+use crate::protocol::response::{json_response, json_text_response};
+use crate::resources::gluster::event::gluster_event;
+use crate::resources::publish::publish_transaction;
+use crate::resources::user_events::require_pool;
+
+/// `Source` of all GlusterFS events, whichever agent received them.
+const SOURCE: &str = "gluster";
+
+/// Bytes of the message's hash in the event's ID.
+const ID_HASH_BYTES: usize = 16;
+
+/// `GET /v1/peers`: the members of the pool, in the format of GlusterD2.
+pub(crate) async fn peers(State(app): State<Arc<App>>) -> Result<Response, ApiError> {
+    let members = require_pool(&app)?.members().await;
+    let peers: Value = members.iter().map(peer).collect();
+    Ok(json_response(&peers))
+}
+
+/// `GET /v1/health/gluster`: the parts of the status that tell whether this agent stores GlusterFS events.
+///
+/// It needs no token, because a relay with a token of its own neither knows the servers' token nor should receive it.
+pub(crate) async fn health(State(app): State<Arc<App>>) -> Response {
+    let mut sources = app.status_sources.iter();
+    let section = sources.find(|source| source.name() == "Gluster");
+    let section = section.map(|source| {
+        let section = source.status_section();
+        let fields = ["Udp", "Problem", "NotStored", "Restarts"];
+        Value::from_iter(fields.map(|name| (name, section[name].clone())))
+    });
+    json_response(&json!({
+        "Node": app.config.node_name,
+        "NotReady": app.backend.not_ready(),
+        "Gluster": section,
+    }))
+}
+
+// glusterd2: pkg/api/peer_resp.go
+fn peer(member: &PoolMember) -> Value {
+    json!({
+        "name": member.name,
+        "peer-addresses": [member.gossip],
+        "client-addresses": member.http.as_slice(),
+        "online": member.status == "alive",
+        "state": member.status,
+    })
+}
+
+/// `POST /v1/listen`: receives a message that `glustereventsd` posts to webhooks.
+///
+/// GlusterFS servers may send a message to several agents, and their messages have no ID. So the event's ID is
+/// derived from the message, and repeated messages become one event.
+pub(crate) async fn listen(
+    State(app): State<Arc<App>>,
+    caller: Caller,
+    body: Body,
+) -> Result<Response, ApiError> {
+    let body = read_body(&app, body, app.config.publish.body_bytes).await?;
+    if body.trim_ascii().is_empty() {
+        // glusterfs: peer_eventsapi.py node_webhook_test
+        caller.will_apply();
+        return Ok(json_response(&json!({ "Test": true })));
+    }
+    let (event, node_id) = GlusterEvent::from_message(&body).map_err(|error| {
+        app.metrics.publish_rejected.increment();
+        ApiError::bad_request("gluster_message_invalid", error.to_string())
+    })?;
+    let mut new = gluster_event(&event, &node_id);
+    new.id = Some(message_id(&event.message(&node_id)).into());
+    new.source = Some(SOURCE.into());
+    // Reports of the same incident from several servers become one event, which lists these nodes.
+    new.node = (!node_id.is_empty()).then(|| node_id.into());
+    let published = publish_transaction(&app, &caller, None, || Ok(vec![new])).await?;
+    // Always 200, also for a spooled event: glustereventsd treats other statuses as a failure.
+    let mut line = BytesMut::new();
+    published.push_line(&mut line);
+    Ok(json_text_response(line))
+}
+
+fn message_id(message: &str) -> String {
+    let hash = Sha256::digest(message.as_bytes());
+    let digits = hash.iter().take(ID_HASH_BYTES);
+    let digits: String = digits.map(|byte| format!("{byte:02x}")).collect();
+    format!("gluster-{digits}")
+}

@@ -1,0 +1,113 @@
+//! `/v1/history/head` and `/v1/history/chain`: digests that prove later that the history was not changed.
+
+use std::time::Duration;
+
+use axum::extract::RawQuery;
+use axum::response::Response;
+use http::StatusCode;
+use serde_json::json;
+use tidings_event::Index;
+use tidings_raft::HistoryChain;
+use tidings_timeline::{CommandGroup, StateView};
+use tokio::time::{Instant, sleep};
+
+use crate::app::ServerApp;
+use crate::error::ApiError;
+use crate::handling::freshness::read_latest_state;
+use crate::handling::propose::propose;
+use crate::protocol::query_parameters::QueryParameters;
+use crate::protocol::response::{json_response, set_timeline_header};
+
+/// Links in one response: 150 KiB.
+const LINKS_MAX: usize = 1000;
+/// How long a request waits until the leader has added a sealed segment to the chain. A large one takes a second.
+const CHAIN_WAIT_MAX: Duration = Duration::from_secs(30);
+/// How often it checks that.
+const CHAIN_POLL: Duration = Duration::from_millis(50);
+
+/// `GET /v1/history/head`.
+pub(crate) async fn head(app: ServerApp) -> Result<Response, ApiError> {
+    let state = app.state();
+    respond(&state, &chain(&state)?)
+}
+
+/// `POST /v1/history/head`: seals the newest segment, so that the head covers everything until now.
+pub(crate) async fn seal(app: ServerApp) -> Result<Response, ApiError> {
+    let state = read_latest_state(&app).await?;
+    let newest = state.index;
+    let covered =
+        |state: &StateView| HistoryChain::of(state).filter(|chain| chain.head().index >= newest);
+    if covered(&state).is_none() && newest > Index::ZERO {
+        let mut group = CommandGroup::new();
+        group.seal_segment();
+        propose(&app, group).await?;
+    }
+    let began = Instant::now();
+    loop {
+        let state = app.state();
+        if let Some(chain) = covered(&state) {
+            return respond(&state, &chain);
+        }
+        if newest == Index::ZERO {
+            return Err(not_sealed());
+        }
+        if began.elapsed() >= CHAIN_WAIT_MAX {
+            return Err(ApiError::unavailable(
+                "head_pending",
+                "the leader is still computing digests of the history: get the head later with GET /v1/history/head",
+            ));
+        }
+        sleep(CHAIN_POLL).await;
+    }
+}
+
+/// `GET /v1/history/chain`.
+pub(crate) async fn links(app: ServerApp, RawQuery(query): RawQuery) -> Result<Response, ApiError> {
+    let query = QueryParameters::parse(query.as_deref());
+    let from = match query.get("from").map(str::parse::<u64>) {
+        None => 0,
+        Some(Ok(from)) => from,
+        Some(Err(_)) => {
+            return Err(ApiError::bad_request(
+                "index_invalid",
+                "from is not a number: use the index of a frame",
+            ));
+        }
+    };
+    let state = app.state();
+    let chain = chain(&state)?;
+    let links = chain.links.iter().filter(|link| link.index.get() >= from);
+    let links: Vec<_> = links.take(LINKS_MAX).collect();
+    let mut response = json_response(&json!({
+        "Timeline": state.timeline.map(|timeline| timeline.to_string()),
+        "First": chain.first,
+        "Links": links,
+    }));
+    set_timeline_header(response.headers_mut(), state.timeline);
+    Ok(response)
+}
+
+fn chain(state: &StateView) -> Result<HistoryChain, ApiError> {
+    HistoryChain::of(state).ok_or_else(not_sealed)
+}
+
+fn not_sealed() -> ApiError {
+    ApiError::new(
+        StatusCode::NOT_FOUND,
+        "history_not_sealed",
+        "no segment of the history is sealed yet: seal the newest one with POST /v1/history/head",
+    )
+}
+
+fn respond(state: &StateView, chain: &HistoryChain) -> Result<Response, ApiError> {
+    let head = chain.head();
+    let mut response = json_response(&json!({
+        "Timeline": state.timeline.map(|timeline| timeline.to_string()),
+        "First": chain.first,
+        "Index": head.index,
+        "Chain": head.chain,
+        "Time": head.time,
+    }));
+    set_timeline_header(response.headers_mut(), state.timeline);
+    Ok(response)
+}

@@ -1,0 +1,151 @@
+//! `GET /v1/history/count`.
+
+use std::io::Write as _;
+use std::str::FromStr;
+
+use axum::extract::RawQuery;
+use axum::response::Response;
+use serde_json::Value;
+use tidings_event::{GroupField, Index};
+use tidings_history::{Counts, Group, Grouping, Steps};
+use tidings_typed_time::parse_duration;
+
+use super::parameters::{parse_question, parse_timeout};
+use super::questions::ask;
+use super::searched::{begin_object, find_notice, respond};
+use crate::access::caller::Caller;
+use crate::app::ServerApp;
+use crate::error::{ApiError, excerpt};
+use crate::protocol::query_parameters::QueryParameters;
+use crate::protocol::time_parameters::parse_time;
+
+/// Fields in the parameter `by`.
+const FIELDS_MAX: usize = 8;
+
+pub(crate) async fn count(
+    app: ServerApp,
+    caller: Caller,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    let query = QueryParameters::parse(query.as_deref());
+    let grouping = Grouping {
+        by: parse_fields(&query)?,
+        steps: parse_steps(&query)?,
+    };
+    let top =
+        parse_number::<std::num::NonZeroUsize>(&query, "top", "top_invalid", "a number from 1 on")?;
+    let index = |name| {
+        parse_number::<u64>(
+            &query,
+            name,
+            "moment_invalid",
+            "an index: use since and until for times",
+        )
+    };
+    let (after, before) = (index("after")?, index("before")?);
+    let timeout = parse_timeout(&query)?;
+    let mut question = parse_question(&query, &app, &caller).await?;
+    let start = after.map_or(0, |after| after.saturating_add(1));
+    question.frames = Index(start)..Index(before.unwrap_or(u64::MAX));
+    let json = ask(&app, timeout, move |past, limit| {
+        let Counts { groups, searched } = past.count(&question, &grouping, limit)?;
+        let notice = find_notice(past, &question, &searched, groups.is_empty(), limit)?;
+        // A client can add up several responses only if they have all groups.
+        let top = top.filter(|_| searched.is_complete && after.is_none());
+        let mut json = begin_object(&searched, notice);
+        push_groups(
+            &mut json,
+            &grouping,
+            &groups,
+            top.map_or(usize::MAX, usize::from),
+        );
+        Ok(json)
+    });
+    Ok(respond(&app, app.permits.list_body(json.await?)?))
+}
+
+fn parse_fields(query: &QueryParameters<'_>) -> Result<Vec<GroupField>, ApiError> {
+    let invalid = |message: String| ApiError::bad_request("by_invalid", message);
+    let mut fields = Vec::new();
+    for list in query.all("by") {
+        fields.extend(GroupField::parse_list(list).map_err(|error| invalid(error.to_string()))?);
+    }
+    match fields.len() {
+        count if count > FIELDS_MAX => Err(invalid(format!(
+            "by names {count} fields: at most {FIELDS_MAX} are allowed"
+        ))),
+        _ => Ok(fields),
+    }
+}
+
+fn parse_steps(query: &QueryParameters<'_>) -> Result<Option<Steps>, ApiError> {
+    let origin = parse_time(query, "origin")?.unwrap_or_default();
+    let Some(text) = query.get("step") else {
+        return Ok(None);
+    };
+    let step = parse_duration(text).filter(|step| step.subsec_nanos() == 0 && !step.is_zero());
+    let seconds = step
+        .and_then(|step| u32::try_from(step.as_secs()).ok())
+        .ok_or_else(|| {
+            let message = format!(
+                "step={} is not a duration of whole seconds: use, for example, 5m, 1h or 1d",
+                excerpt(text)
+            );
+            ApiError::bad_request("step_invalid", message)
+        })?;
+    let origin = origin.as_unix_micros().div_euclid(1_000_000);
+    Ok(Some(Steps { seconds, origin }))
+}
+
+fn parse_number<T: FromStr>(
+    query: &QueryParameters<'_>,
+    name: &str,
+    code: &'static str,
+    expected: &str,
+) -> Result<Option<T>, ApiError> {
+    let parse = |text: &str| {
+        let invalid =
+            |_| ApiError::bad_request(code, format!("{name}={} is not {expected}", excerpt(text)));
+        text.parse().map_err(invalid)
+    };
+    query.get(name).map(parse).transpose()
+}
+
+/// Ends the response with the first `top` groups, and the sums.
+fn push_groups(json: &mut Vec<u8>, grouping: &Grouping, groups: &[Group], top: usize) {
+    let sum = |groups: &[Group]| groups.iter().map(|group| group.count).sum::<u64>();
+    let (shown, others) = groups.split_at(top.min(groups.len()));
+    let by: Value = grouping.by.iter().map(GroupField::to_string).collect();
+    // Writing to a vector cannot fail.
+    let _ = write!(
+        json,
+        r#""By":{by},"Total":{},"Other":{},"#,
+        sum(groups),
+        sum(others)
+    );
+    if let Some(steps) = grouping.steps {
+        let _ = write!(json, r#""StepMs":{},"#, u64::from(steps.seconds) * 1000);
+    }
+    json.extend_from_slice(b"\"Groups\":[");
+    for group in shown {
+        json.extend_from_slice(b"{\"Values\":[");
+        json.extend_from_slice(&group.values);
+        let _ = write!(json, r#"],"Count":{}"#, group.count);
+        if grouping.steps.is_some() {
+            json.extend_from_slice(b",\"Steps\":[");
+            for (time, count) in &group.steps {
+                let _ = write!(json, r#"{{"Time":"{time}","Count":{count}}},"#);
+            }
+            end_list(json);
+        }
+        json.extend_from_slice(b"},");
+    }
+    end_list(json);
+    json.extend_from_slice(b"}\n");
+}
+
+/// Ends a list whose items are followed by commas.
+fn end_list(json: &mut Vec<u8>) {
+    json.pop_if(|last| *last == b',');
+    json.push(b']');
+}

@@ -1,0 +1,108 @@
+//! `GET /v1/history/diff`: what changed between two versions of an object.
+
+use std::sync::Arc;
+
+use axum::extract::RawQuery;
+use axum::response::Response;
+use http::StatusCode;
+use tidings_event::DEFAULT_NAMESPACE;
+use tidings_history::{DiffError, DiffQuestion, MomentError, Past};
+
+use super::parameters::parse_timeout;
+use super::questions::ask;
+use crate::access::caller::Caller;
+use crate::app::ServerApp;
+use crate::error::{ApiError, excerpt};
+use crate::protocol::moment_parameters::{history_too_short, moment_error, parse_moment};
+use crate::protocol::query_parameters::QueryParameters;
+use crate::protocol::response::{json_text_response, set_no_store, set_timeline_header};
+
+/// `GET /v1/history/diff`.
+pub(crate) async fn diff(
+    app: ServerApp,
+    caller: Caller,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    let query = QueryParameters::parse(query.as_deref());
+    let question = parse_question(&query, &caller)?;
+    let time_max = parse_timeout(&query)?;
+    let view = app.state();
+    let timeline = view.timeline;
+    let body = ask(&app, time_max, move |past, limit| {
+        let diff = past.diff(&view, &question, limit);
+        let diff = diff.map_err(|error| refusal(error, &question, past))?;
+        serde_json::to_string(&diff).map_err(|_| ApiError::internal("cannot encode the changes"))
+    })
+    .await?;
+    let mut response = json_text_response(app.permits.list_body(body + "\n")?);
+    set_no_store(response.headers_mut());
+    set_timeline_header(response.headers_mut(), timeline);
+    Ok(response)
+}
+
+fn parse_question(query: &QueryParameters<'_>, caller: &Caller) -> Result<DiffQuestion, ApiError> {
+    let grants = Arc::clone(caller.grants());
+    let mut names = query.all("topic").map(|name| name.split_once(':'));
+    let (topic, key) = match (names.next(), names.next()) {
+        (Some(Some((topic, key))), None) if !matches!(topic, "" | "*") => (topic, key),
+        _ => {
+            return Err(ApiError::bad_request(
+                "topic_invalid",
+                "name one object by its topic and key, such as topic=Job:web",
+            ));
+        }
+    };
+    let namespace = query.get("namespace").unwrap_or(DEFAULT_NAMESPACE);
+    if namespace == "*" {
+        return Err(ApiError::bad_request(
+            "namespace_invalid",
+            "an object is in one namespace: use its name instead of *",
+        ));
+    }
+    caller.check_read([topic], Some(namespace))?;
+    let all = query.flag("all").map_err(|text| {
+        let message = format!("all={} is not a flag: use true or false", excerpt(text));
+        ApiError::bad_request("all_invalid", message)
+    })?;
+    Ok(DiffQuestion {
+        topic: topic.to_owned(),
+        namespace: namespace.to_owned(),
+        key: key.to_owned(),
+        from: parse_moment(query, "from")?,
+        to: parse_moment(query, "to")?,
+        all,
+        grants,
+    })
+}
+
+fn refusal(error: DiffError, question: &DiffQuestion, past: &Past) -> ApiError {
+    let object = format!("{}:{}", excerpt(&question.topic), excerpt(&question.key));
+    let not_found = |message| ApiError::new(StatusCode::NOT_FOUND, "no_object", message);
+    match error {
+        DiffError::NoObject {
+            namespaces,
+            is_filter_key,
+        } => {
+            let advice = match (namespaces.is_empty(), is_filter_key) {
+                (false, _) => format!("it exists in {namespaces:?}; select that namespace"),
+                (true, true) => {
+                    "events have this key only among their FilterKeys; use the Key of one of them"
+                        .to_owned()
+                }
+                (true, false) => "check the topic and the whole key, and their case".to_owned(),
+            };
+            let namespace = excerpt(&question.namespace);
+            not_found(format!(
+                "neither the history nor the state has {object} in the namespace {namespace:?}: {advice}"
+            ))
+            .with("Namespaces", namespaces)
+        }
+        DiffError::NotYet => not_found(format!(
+            "{object} did not exist yet at that moment: use a later index or time"
+        )),
+        DiffError::Moment(MomentError::TooShort { .. }) => {
+            history_too_short(&format!("no version of {object} is known from then"), past)
+        }
+        DiffError::Moment(error) => moment_error(error, past),
+    }
+}

@@ -1,0 +1,28 @@
+//! Questions about the history: `GET /v1/history` returns pages before or after any index or time,
+//! `GET /v1/history/count` counts events exactly, and `GET /v1/history/rates` quickly. `tidings-history` answers them.
+//!
+//! ```text
+//!  oldest                  requested position                      newest
+//!    ├──────────────┬─── page ────┼──── page ────┬───────────────────┤
+//!                 From ◀─ before ─┴─ after ─▶   To
+//! ```
+//!
+//! Each request searches for a limited time, however few events match its filter. `From` and `To` are the ends of the
+//! searched part, so that the client can continue from there.
+
+pub(crate) mod chain;
+mod count;
+mod diff;
+pub(crate) mod digests;
+mod page;
+mod parameters;
+mod questions;
+mod rates;
+mod searched;
+
+pub(crate) use count::count;
+pub(crate) use diff::diff;
+pub(crate) use page::page;
+pub(crate) use parameters::parse_timeout;
+pub(crate) use questions::{QuestionSlots, ask};
+pub(crate) use rates::rates;

@@ -1,0 +1,114 @@
+//! `GET /v1/history/rates`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use axum::extract::RawQuery;
+use axum::response::Response;
+use serde_json::{Map, Value, json};
+use tidings_event::Timestamp;
+use tidings_go_format::GoDuration;
+use tidings_history::{RateSpan, RateStep};
+
+use super::questions::ask;
+use super::searched::respond;
+use crate::access::caller::Caller;
+use crate::app::ServerApp;
+use crate::error::ApiError;
+use crate::handling::filter_parameters::parse_filter;
+use crate::protocol::query_parameters::QueryParameters;
+use crate::protocol::time_parameters::parse_time;
+
+/// Steps per request.
+const STEPS_MAX: i64 = 240;
+/// Default length of a step.
+const STEP_MICROS: i64 = 60_000_000;
+/// Topics that the response names. The empty name sums up the others.
+const TOPICS_MAX: usize = 32;
+
+pub(crate) async fn rates(
+    app: ServerApp,
+    caller: Caller,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    let query = QueryParameters::parse(query.as_deref());
+    let span = parse_span(&query, Timestamp::from(SystemTime::now()))?;
+    let filter = parse_filter(&query, &app, &caller).await?;
+    let (event_times, timeline) = (Arc::clone(&app.event_times), app.state().timeline);
+    // Rates have their own limits, on time and on the size of samples.
+    let steps = ask(&app, Duration::ZERO, move |past, limit| {
+        Ok(past.rates(span, &filter, (&event_times, timeline), limit)?)
+    });
+    let steps = steps.await?;
+    let rates = json!({
+        "From": Timestamp::from_unix_micros(span.from).to_string(),
+        "StepMs": span.step / 1000,
+        "Exact": steps.iter().map(|step| step.is_exact).collect::<Vec<_>>(),
+        "Topics": by_topic(&steps),
+    });
+    Ok(respond(&app, format!("{rates}\n")))
+}
+
+fn parse_span(query: &QueryParameters<'_>, now: Timestamp) -> Result<RateSpan, ApiError> {
+    let time = |name| parse_time(query, name).map(|time| time.map(Timestamp::as_unix_micros));
+    let step = match query.get("step") {
+        None => STEP_MICROS,
+        Some(text) => text
+            .parse::<GoDuration>()
+            .ok()
+            .and_then(|step| i64::try_from(step.0.as_micros()).ok())
+            .filter(|step| *step >= 1_000_000)
+            .ok_or_else(|| {
+                ApiError::bad_request(
+                    "step_invalid",
+                    "step is not a duration of at least a second: use, for example, 1m",
+                )
+            })?,
+    };
+    let to = time("to")?.unwrap_or(now.as_unix_micros());
+    let from = time("from")?.unwrap_or(to.saturating_sub(step.saturating_mul(60)));
+    // Steps begin at multiples of their length, so that later requests return the same ones.
+    let from = from.div_euclid(step) * step;
+    let steps = to.saturating_sub(from).saturating_add(step - 1) / step;
+    if !(1..=STEPS_MAX).contains(&steps) {
+        return Err(ApiError::bad_request(
+            "range_invalid",
+            format!(
+                "from, to and step result in {steps} steps: 1 to {STEPS_MAX} are allowed, so use a longer step or a shorter range"
+            ),
+        ));
+    }
+    Ok(RateSpan { from, step, steps })
+}
+
+/// Maps each topic to its number of events in each step. The empty name sums up all but the most frequent topics.
+fn by_topic(steps: &[RateStep]) -> Value {
+    let mut totals: BTreeMap<&str, f64> = BTreeMap::new();
+    for (topic, count) in steps.iter().flat_map(|step| &step.events) {
+        *totals.entry(topic).or_default() += count;
+    }
+    let mut frequent: Vec<(&str, f64)> = totals.into_iter().collect();
+    frequent.sort_by(|one, other| other.1.total_cmp(&one.1));
+    let rest = frequent.split_off(frequent.len().min(TOPICS_MAX));
+    let counts = |topics: &[(&str, f64)]| -> Value {
+        let of_step = |step: &RateStep| -> f64 {
+            let counts = topics
+                .iter()
+                .filter_map(|(topic, _)| step.events.get(*topic));
+            counts.sum()
+        };
+        steps
+            .iter()
+            .map(|step| of_step(step).round() as u64)
+            .collect()
+    };
+    let mut topics = Map::new();
+    for topic in &frequent {
+        topics.insert(topic.0.to_owned(), counts(std::slice::from_ref(topic)));
+    }
+    if !rest.is_empty() {
+        topics.insert(String::new(), counts(&rest));
+    }
+    Value::Object(topics)
+}

@@ -1,0 +1,309 @@
+//! `GET /v1/metrics`: the metrics of the agent and all its components.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use http::{HeaderMap, header};
+use tidings_event::Index;
+
+use crate::access::caller::Caller;
+use crate::app::App;
+use crate::backend::Backend;
+use crate::backend::timeline::{PeersStatus, Timeline, TimelineStatus};
+use crate::error::ApiError;
+use crate::metrics::{Exposition, MetricsFormat, label};
+use crate::resources::counters;
+use crate::resources::webhooks;
+
+/// `GET /v1/metrics`.
+pub(crate) async fn metrics(
+    State(app): State<Arc<App>>,
+    caller: Caller,
+    headers: HeaderMap,
+) -> Result<Response, ApiError> {
+    let format = MetricsFormat::accepted(&headers);
+    let mut text = Exposition::new(format);
+    app.metrics.render(&mut text);
+    let mut metrics = match &app.backend {
+        Backend::Server(timeline) => {
+            let status = timeline.status();
+            let is_ready = status.not_ready.is_none();
+            agent_metrics(&app, status.newest, is_ready, &mut text);
+            timeline_metrics(&**timeline, &status, &mut text);
+            text = webhooks::metrics::render(timeline.state(), text).await?;
+            text = counters::render_metrics(&app, timeline, caller, text).await?;
+            Vec::new()
+        }
+        Backend::Relay(upstream) => {
+            let is_ready = upstream.not_ready().is_none();
+            agent_metrics(&app, upstream.newest(), is_ready, &mut text);
+            upstream.metrics()
+        }
+    };
+    if let Some(pool) = &app.pool {
+        metrics.extend(pool.metrics().await);
+    }
+    let sources = || app.status_sources.iter();
+    metrics.extend(sources().flat_map(|source| source.metrics()));
+    for metric in metrics {
+        match metric.is_counter {
+            true => text.counter(metric.name, metric.help, metric.value),
+            false => text.gauge(metric.name, metric.help, metric.value),
+        }
+    }
+    for family in sources().flat_map(|source| source.metric_families()) {
+        text.metric_family(&family);
+    }
+    let head = [
+        (header::CONTENT_TYPE, format.content_type()),
+        (header::VARY, "Accept"),
+    ];
+    Ok((head, text.into_text()).into_response())
+}
+
+/// Metrics that servers and relays have in common.
+fn agent_metrics(app: &App, newest: Index, is_ready: bool, text: &mut Exposition) {
+    for (name, help, value) in [
+        (
+            "tidings_timeline_newest_index",
+            "The newest frame.",
+            newest.get(),
+        ),
+        (
+            "tidings_ready",
+            "1 while the agent can accept events.",
+            u64::from(is_ready && !app.shutdown.has_begun()),
+        ),
+        (
+            "tidings_uptime_seconds",
+            "Time since the agent started.",
+            app.started.elapsed().as_secs(),
+        ),
+    ] {
+        text.gauge(name, help, value);
+    }
+    for (name, help, value) in [
+        (
+            "tidings_http_wrong_tokens_total",
+            "Requests with a wrong token.",
+            app.wrong_tokens.total(),
+        ),
+        (
+            "tidings_http_address_connections_refused_total",
+            "Connections that were rejected because their address had too many.",
+            app.limits_by_address.connections_rejected(),
+        ),
+        (
+            "tidings_client_streams_refused_total",
+            "Event streams that were rejected because their token or address had too many.",
+            app.limits_by_address.streams_rejected(),
+        ),
+        (
+            "tidings_http_requests_limited_total",
+            "Requests that were rejected because their token or address exceeded its rate.",
+            app.limits_by_address.requests_rejected.get(),
+        ),
+    ] {
+        text.counter(name, help, value);
+    }
+}
+
+/// Metrics of a server.
+fn timeline_metrics(server: &dyn Timeline, timeline: &TimelineStatus, text: &mut Exposition) {
+    let view = server.state();
+    let broker = server.broker().stats();
+    for (name, help, value) in [
+        (
+            "tidings_timeline_oldest_index",
+            "The oldest frame.",
+            timeline.oldest.get(),
+        ),
+        (
+            "tidings_state_entries",
+            "Entries of the state.",
+            view.entries_len() as u64,
+        ),
+        (
+            "tidings_state_bytes",
+            "Memory of the state's entries, webhooks and event types.",
+            view.bytes,
+        ),
+        (
+            "tidings_state_bytes_max",
+            "Limit of tidings_state_bytes while this server is the leader (setting timeline.state_bytes_max).",
+            timeline.state_bytes_max,
+        ),
+        (
+            "tidings_dedupe_ids",
+            "Event IDs that are remembered to detect duplicates.",
+            view.dedupe_ids as u64,
+        ),
+        (
+            "tidings_senders",
+            "Publishers whose sequence number is remembered.",
+            view.sequenced_publishers as u64,
+        ),
+        ("tidings_raft_term", "The Raft term.", timeline.term),
+        (
+            "tidings_raft_log_last",
+            "The last entry of the Raft log.",
+            timeline.log_last,
+        ),
+        (
+            "tidings_raft_log_applied",
+            "The last applied entry of the Raft log.",
+            timeline.log_applied,
+        ),
+        (
+            "tidings_queued_groups",
+            "Groups of commands that wait to be written.",
+            timeline.queued_groups,
+        ),
+        (
+            "tidings_queued_bytes",
+            "Bytes of commands that wait to be written.",
+            timeline.queued_bytes,
+        ),
+        (
+            "tidings_history_segments",
+            "Segments of the history.",
+            timeline.segments,
+        ),
+        (
+            "tidings_history_bytes",
+            "Bytes of the history.",
+            timeline.history_bytes,
+        ),
+        (
+            "tidings_broker_ring_bytes",
+            "Bytes of the newest frames in memory.",
+            broker.ring_bytes,
+        ),
+        (
+            "tidings_broker_held_bytes",
+            "Bytes read from disk that streams have not sent yet.",
+            broker.history_buffer_bytes,
+        ),
+        (
+            "tidings_broker_subscriptions",
+            "Open subscriptions.",
+            broker.subscriptions,
+        ),
+    ] {
+        text.gauge(name, help, value);
+    }
+    if let Some(free) = timeline.disk_free_bytes {
+        text.gauge(
+            "tidings_disk_free_bytes",
+            "Free bytes on the disk of the data directory.",
+            free,
+        );
+    }
+    servers_metrics(timeline, text);
+    if let Some(peers) = &timeline.peers {
+        peers_metrics(peers, text);
+    }
+    text.counter(
+        "tidings_broker_history_reads_total",
+        "Reads from disk for streams that lag behind.",
+        broker.history_reads,
+    );
+}
+
+/// Metrics of the cluster from this server's point of view.
+fn servers_metrics(timeline: &TimelineStatus, text: &mut Exposition) {
+    text.gauge(
+        "tidings_leader",
+        "1 on the leader.",
+        u64::from(timeline.role == "leader"),
+    );
+    text.gauge(
+        "tidings_leader_known",
+        "1 while this server knows a leader.",
+        u64::from(timeline.leader.is_some()),
+    );
+    if let Some(silence) = timeline.last_contact {
+        text.durations(
+            "tidings_leader_last_contact",
+            "Time since the last contact with the leader; 0 on the leader.",
+            &[(String::new(), silence)],
+        );
+    }
+    let with_role = |role| {
+        let servers = timeline.servers.iter();
+        servers.filter(|server| server.role == role).count() as u64
+    };
+    text.labelled(
+        "tidings_servers",
+        "Servers that store the timeline, by role.",
+        ["voter", "learner", "standby"]
+            .map(|role| (label("role", role), with_role(role)))
+            .as_slice(),
+    );
+    let lag = |matched: u64| timeline.log_last.saturating_sub(matched);
+    let lags: Vec<(String, u64)> = timeline
+        .servers
+        .iter()
+        .filter(|server| !server.is_leader)
+        .filter_map(|server| Some((label("server", &server.name), lag(server.matched?))))
+        .collect();
+    text.labelled(
+        "tidings_server_lag_entries",
+        "Log entries that a server has not stored yet, as the leader knows.",
+        &lags,
+    );
+    let silences: Vec<(String, Duration)> = timeline
+        .servers
+        .iter()
+        .filter_map(|server| Some((label("server", &server.name), server.last_contact?)))
+        .collect();
+    text.durations(
+        "tidings_server_last_contact",
+        "Time since this server last heard from another one.",
+        &silences,
+    );
+    let skews: Vec<(String, Duration)> = timeline
+        .servers
+        .iter()
+        .filter_map(|server| {
+            let skew = Duration::from_millis(server.clock_ahead_ms?.unsigned_abs());
+            Some((label("server", &server.name), skew))
+        })
+        .collect();
+    text.durations(
+        "tidings_server_clock_skew",
+        "Difference between another server's clock and this one's when they last connected.",
+        &skews,
+    );
+}
+
+/// Metrics of the connections from other servers.
+fn peers_metrics(peers: &PeersStatus, text: &mut Exposition) {
+    text.gauge(
+        "tidings_peer_connections",
+        "Connections from other servers.",
+        peers.connections,
+    );
+    text.counter(
+        "tidings_peer_connections_refused_total",
+        "Connections at the peer port that were rejected because there were too many.",
+        peers.connections_rejected,
+    );
+    text.gauge(
+        "tidings_peer_buffered_bytes",
+        "Bytes of messages from other servers that are being received or processed.",
+        peers.buffered_bytes,
+    );
+    text.gauge(
+        "tidings_peer_buffered_bytes_max",
+        "Limit of tidings_peer_buffered_bytes (setting peers.buffered_bytes).",
+        peers.buffered_bytes_max,
+    );
+    text.counter(
+        "tidings_peer_messages_refused_total",
+        "Messages from other servers that were rejected because of that limit.",
+        peers.messages_rejected,
+    );
+}

@@ -1,0 +1,141 @@
+//! `/v1/policies`: named sets of permissions.
+
+use axum::extract::{Path, Request};
+use axum::response::Response;
+use http::StatusCode;
+use serde_json::{Value, json};
+use tidings_access::{
+    POLICIES_MAX, POLICY_PREFIX, Policy, Rights, find_policy, is_built_in, policy_record,
+};
+use tidings_timeline::StateView;
+use tracing::info;
+
+use crate::app::{App, ServerApp};
+use crate::error::ApiError;
+use crate::handling::freshness::read_latest_state;
+use crate::handling::propose::change_record;
+use crate::handling::request_body::read_body;
+use crate::protocol::response::json_response;
+
+const NAME_BYTES_MAX: usize = 64;
+
+/// `GET /v1/policies`.
+pub(crate) async fn list(app: ServerApp) -> Result<Response, ApiError> {
+    let view = read_latest_state(&app).await?;
+    let policies = view.records(POLICY_PREFIX).map(|(name, _)| {
+        let name = &name[POLICY_PREFIX.len()..];
+        let description = find_policy(&view, name).map(|policy| policy.description);
+        json!({ "Name": name, "Description": description.unwrap_or_default() })
+    });
+    Ok(json_response(
+        &json!({ "Policies": policies.collect::<Value>() }),
+    ))
+}
+
+/// `GET /v1/policies/{name}`.
+pub(crate) async fn get(app: ServerApp, Path(name): Path<String>) -> Result<Response, ApiError> {
+    let view = read_latest_state(&app).await?;
+    let policy = find_policy(&view, &name).ok_or_else(|| no_policy(&name))?;
+    Ok(json_response(&describe(&name, &policy)))
+}
+
+/// `PUT /v1/policies/{name}`.
+pub(crate) async fn put(
+    app: ServerApp,
+    Path(name): Path<String>,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let invalid = |message: String| ApiError::bad_request("policy_invalid", message);
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    if !(1..=NAME_BYTES_MAX).contains(&name.len()) || !name.bytes().all(is_allowed) {
+        return Err(invalid(format!(
+            "invalid policy name: use 1 to {NAME_BYTES_MAX} characters of a-z, A-Z, 0-9, '-', '_' and '.'"
+        )));
+    }
+    if is_built_in(&name) {
+        return Err(invalid(format!(
+            "the policy {name} is built in and cannot be changed: choose another name"
+        )));
+    }
+    let body = read_body(&app, request.into_body(), app.config.publish.body_bytes).await?;
+    let policy: Policy =
+        serde_json::from_slice(&body).map_err(|error| invalid(error.to_string()))?;
+    policy.check().map_err(|error| invalid(error.to_string()))?;
+    if policy.rights == Rights::default() && !has_rules_field(&body) {
+        return Err(invalid(String::from(
+            "the policy is empty: add rules or rights; to remove all permissions on purpose, set rules to []",
+        )));
+    }
+    let view = read_latest_state(&app).await?;
+    let is_new = view.record(&policy_record(&name)).is_none();
+    if is_new && view.record_kind(POLICY_PREFIX).count >= POLICIES_MAX {
+        return Err(invalid(format!(
+            "there are {POLICIES_MAX} policies, which is the maximum: delete one first"
+        )));
+    }
+    let record =
+        serde_json::to_vec(&policy).map_err(|error| ApiError::internal(error.to_string()))?;
+    change_record(&app, &policy_record(&name), Some(&record), "policy_invalid").await?;
+    info!(policy = name, "added or changed a policy");
+    let mut description = describe(&name, &policy);
+    warn_if_unguarded(&app, &mut description);
+    Ok(json_response(&description))
+}
+
+/// Whether a policy names its rules, even if there are none. An empty file does not.
+fn has_rules_field(body: &[u8]) -> bool {
+    let policy: Value = serde_json::from_slice(body).unwrap_or_default();
+    policy["Rules"].is_array() || policy["rules"].is_array()
+}
+
+/// Adds a warning to the response if what was stored has no effect yet, because this server checks no tokens.
+pub(crate) fn warn_if_unguarded(app: &App, response: &mut Value) {
+    if !app.authorizer.requires_token() {
+        response["Warning"] =
+            "this server permits everything without a token: set http.token_file to limit access"
+                .into();
+    }
+}
+
+/// `DELETE /v1/policies/{name}`.
+pub(crate) async fn delete(app: ServerApp, Path(name): Path<String>) -> Result<Response, ApiError> {
+    if is_built_in(&name) {
+        return Err(ApiError::bad_request(
+            "policy_invalid",
+            format!("the policy {name} is built in and cannot be deleted"),
+        ));
+    }
+    if !change_record(&app, &policy_record(&name), None, "policy_invalid").await? {
+        return Err(no_policy(&name));
+    }
+    info!(policy = name, "deleted a policy");
+    Ok(json_response(&json!({ "Done": true })))
+}
+
+/// Checks that all these policies exist, so that a misspelled name does not silently grant nothing.
+///
+/// # Errors
+/// 400 for the first one that does not exist.
+pub(crate) fn check_policies(view: &StateView, policies: &[String]) -> Result<(), ApiError> {
+    match policies
+        .iter()
+        .find(|name| find_policy(view, name).is_none())
+    {
+        None => Ok(()),
+        Some(name) => Err(ApiError::bad_request("no_policy", missing(name))),
+    }
+}
+
+fn no_policy(name: &str) -> ApiError {
+    ApiError::new(StatusCode::NOT_FOUND, "no_policy", missing(name))
+}
+
+fn missing(name: &str) -> String {
+    format!("there is no policy {name:?}: tidings policy list shows all")
+}
+
+fn describe(name: &str, policy: &Policy) -> Value {
+    let mut description = json!(policy);
+    description["Name"] = name.into();
+    description
+}

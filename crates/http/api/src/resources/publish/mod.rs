@@ -1,0 +1,111 @@
+//! `POST /v1/events`: publishes a transaction as JSON, a stream of them as lines, or CloudEvents.
+
+mod cloudevents;
+mod json;
+mod ndjson;
+mod published;
+mod publisher;
+mod transaction;
+
+use std::sync::Arc;
+
+use axum::extract::{Request, State};
+use axum::response::{IntoResponse, Response};
+use http::{HeaderMap, Method, StatusCode, header};
+use tidings_access::{Level, Right};
+
+use crate::access::caller::Caller;
+use crate::app::App;
+use crate::backend::Backend;
+use crate::error::{ApiError, excerpt};
+use crate::handling::forward::forward_numbered;
+use crate::protocol::sequence_header::parse_sequence_header;
+pub(crate) use json::publish_transaction;
+
+/// The supported media types, for error messages.
+const SUPPORTED_TYPES: &str = "application/json, application/x-ndjson, application/cloudevents+json, application/cloudevents-batch+json, or the headers of a CloudEvent in binary mode (ce-id, ce-source, ce-specversion, ce-type)";
+
+/// The media types of a stream of transactions.
+const LINE_TYPES: [&str; 3] = [
+    "application/x-ndjson",
+    "application/ndjson",
+    "application/jsonl",
+];
+
+/// Whether the request publishes a stream of transactions.
+pub(crate) fn is_line_stream(request: &Request) -> bool {
+    let headers = request.headers();
+    request.method() == Method::POST
+        && request.uri().path() == "/v1/events"
+        && media_type(headers).is_some_and(|kind| LINE_TYPES.contains(&&*kind))
+        && !cloudevents::is_binary_mode(headers)
+}
+
+/// `POST /v1/events`.
+pub(crate) async fn publish(
+    State(app): State<Arc<App>>,
+    caller: Caller,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let (parts, body) = request.into_parts();
+    let sequence = parse_sequence_header(&parts.headers)?;
+    if sequence.is_some() && !caller.has_right(Right::Agents, Level::Write) {
+        return Err(ApiError::new(
+            StatusCode::FORBIDDEN,
+            "permission_denied",
+            "only agents number their events: use a token with the policy agent, or leave out X-Tidings-Sender",
+        ));
+    }
+    if sequence.is_some()
+        && let Backend::Relay(upstream) = &app.backend
+    {
+        return forward_numbered(upstream, &parts, body).await;
+    }
+    let published = match media_type(&parts.headers).as_deref() {
+        _ if sequence.is_none() && cloudevents::is_binary_mode(&parts.headers) => {
+            cloudevents::publish_binary(&app, &caller, &parts.headers, body).await?
+        }
+        Some("application/json") => json::publish(&app, &caller, sequence, body).await?,
+        Some(kind) if LINE_TYPES.contains(&kind) => {
+            return Ok(ndjson::publish(app, caller, &parts.headers, sequence, body).await);
+        }
+        _ if sequence.is_some() => {
+            return Err(ApiError::bad_request(
+                "sender_invalid",
+                "X-Tidings-Sender requires a body of type application/json or application/x-ndjson",
+            ));
+        }
+        Some("application/cloudevents+json") => cloudevents::publish(&app, &caller, body).await?,
+        Some("application/cloudevents-batch+json") => {
+            cloudevents::publish_batch(&app, &caller, body).await?
+        }
+        other => return Err(unsupported_type(other)),
+    };
+    Ok(published.into_response())
+}
+
+/// The media type in lower case and without parameters. There is no default, because `curl --data` and similar
+/// clients send a wrong one unless configured otherwise.
+fn media_type(headers: &HeaderMap) -> Option<String> {
+    let value = headers.get(header::CONTENT_TYPE)?.to_str().ok()?;
+    Some(
+        value
+            .split(';')
+            .next()
+            .unwrap_or_default()
+            .trim()
+            .to_ascii_lowercase(),
+    )
+}
+
+fn unsupported_type(found: Option<&str>) -> ApiError {
+    let problem = match found {
+        None | Some("") => String::from("the request has no Content-Type"),
+        Some(found) => format!("the Content-Type {} is not supported", excerpt(found)),
+    };
+    ApiError::new(
+        StatusCode::UNSUPPORTED_MEDIA_TYPE,
+        "content_type_unsupported",
+        format!("{problem}: use one of {SUPPORTED_TYPES}"),
+    )
+}

@@ -1,0 +1,552 @@
+use std::collections::VecDeque;
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::SystemTime;
+
+use axum::body::Body;
+use axum::response::Response;
+use bytes::{Bytes, BytesMut};
+use futures_util::future::BoxFuture;
+use http::{HeaderMap, HeaderValue, StatusCode, header};
+use http_body::{Body as HttpBody, Frame};
+use tidings_event::{NewEvent, Timestamp};
+use tidings_event_types::PayloadValidators;
+use tidings_timeline::{CommandGroup, EncodedCommands, SequenceNumber, Stamper};
+use tokio::time::{Instant, Sleep, sleep, sleep_until};
+
+use super::published::Published;
+use super::publisher::use_relayed_publisher;
+use super::transaction::push_transaction;
+use crate::access::caller::{ACCESS_CHANGED_CODE, Caller, Revocation};
+use crate::app::App;
+use crate::backend::timeline::{CommandResult, ProposeFailure, Submitted};
+use crate::error::ApiError;
+use crate::handling::request_body::decode_error;
+use crate::metrics::BufferedBytes;
+use crate::protocol::sequence_header::next_number;
+use crate::shutdown::ShutdownWatch;
+
+/// Size at which response lines are sent before further groups are awaited.
+const RESPONSE_BYTES: usize = 32 << 10;
+
+/// Maximum number of lines per group. Rejected lines add no bytes to the group, but their errors need memory.
+const GROUP_LINES_MAX: usize = 8_192;
+
+/// `application/x-ndjson`: each line is a transaction. The response has a line for each, in order, and begins while
+/// further lines arrive.
+pub(crate) async fn publish(
+    app: Arc<App>,
+    caller: Caller,
+    headers: &HeaderMap,
+    sequence: Option<SequenceNumber>,
+    body: Body,
+) -> Response {
+    let expects_continue = headers.contains_key(header::EXPECT);
+    caller.will_apply();
+    let mut results = LineResults::new(app, caller, sequence, body);
+    if expects_continue {
+        // The HTTP library sends `100 Continue` at the first read of the body, but only if the response has
+        // not begun.
+        std::future::poll_fn(|cx| results.poll_first(cx)).await;
+    }
+    let mut response = Response::new(Body::new(results));
+    let headers = response.headers_mut();
+    headers.insert(
+        header::CONTENT_TYPE,
+        HeaderValue::from_static("application/x-ndjson"),
+    );
+    headers.insert("x-accel-buffering", HeaderValue::from_static("no"));
+    response
+}
+
+/// The response body. Polling it also reads and publishes the request body.
+///
+/// ```text
+/// request body ──lines──▶ group ──submit──▶ submitting ──▶ submitted, in order ──results──▶ response lines
+/// ```
+///
+/// The request body is read only while the client reads the response, the timeline has room, and the limits of
+/// [`PublishConfig`](crate::config::PublishConfig) permit further groups. So memory use is bounded.
+struct LineResults {
+    app: Arc<App>,
+    caller: Caller,
+    revocation: Option<Box<Revocation>>,
+    /// The request body; `None` once no more is read.
+    incoming: Option<Body>,
+    /// The beginning of an incomplete line.
+    partial: BytesMut,
+    /// The size of `partial`, as a share of the limit for all requests.
+    buffered: BufferedBytes,
+    /// When the incomplete line began.
+    line_began: Option<Instant>,
+    /// Time limit of an incomplete line. It may be set for an earlier line, and then fires too early.
+    line_timer: Option<Pin<Box<Sleep>>>,
+    /// The sequence number of the next line, if the publisher numbers its transactions.
+    sequence: Option<SequenceNumber>,
+    stamper: Stamper,
+    /// Updated with each piece of the request body.
+    validators: Arc<PayloadValidators>,
+    /// The next group to submit.
+    group: CommandGroup,
+    /// Size of the previous group, to allocate memory for the next one.
+    group_bytes: usize,
+    /// How to answer the lines of `group`.
+    replies: Vec<Reply>,
+    submitting: Option<SubmittingGroup>,
+    submitted: VecDeque<SubmittedGroup>,
+    submitted_bytes: usize,
+    out: BytesMut,
+    shutdown: ShutdownWatch,
+}
+
+/// How to answer one line.
+enum Reply {
+    /// With the next result of its group.
+    Result,
+    /// With this error. The line was not submitted.
+    Error(Box<ApiError>),
+    /// No response. Skips the next result of the group, which belongs to an event about an invalid payload.
+    Skip,
+}
+
+/// A group that waits for room in the timeline's queue.
+struct SubmittingGroup {
+    future: BoxFuture<'static, Result<Submitted, ProposeFailure>>,
+    /// For another attempt if the timeline is overloaded.
+    group: EncodedCommands,
+    replies: Vec<Reply>,
+    since: Instant,
+    retry: Option<Pin<Box<Sleep>>>,
+}
+
+/// A group whose results are pending.
+struct SubmittedGroup {
+    /// `None` if all its lines were rejected before.
+    submitted: Option<Submitted>,
+    replies: Vec<Reply>,
+    bytes: usize,
+    since: Instant,
+}
+
+impl LineResults {
+    fn new(
+        app: Arc<App>,
+        caller: Caller,
+        sequence: Option<SequenceNumber>,
+        body: Body,
+    ) -> LineResults {
+        LineResults {
+            revocation: caller.revocation(),
+            incoming: Some(body),
+            partial: BytesMut::new(),
+            buffered: BufferedBytes::new(&app.metrics),
+            line_began: None,
+            line_timer: None,
+            sequence,
+            stamper: app.stamper_for(&caller),
+            validators: app.payload_validators(),
+            group: CommandGroup::new(),
+            group_bytes: 0,
+            replies: Vec::new(),
+            submitting: None,
+            submitted: VecDeque::new(),
+            submitted_bytes: 0,
+            out: BytesMut::new(),
+            shutdown: app.shutdown.watch(),
+            app,
+            caller,
+        }
+    }
+
+    /// Completes when the first bytes or the end of the request body has arrived.
+    fn poll_first(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        while self.incoming.is_some() && self.replies.is_empty() && self.partial.is_empty() {
+            if self.poll_incoming(cx).is_pending() {
+                return Poll::Pending;
+            }
+        }
+        Poll::Ready(())
+    }
+
+    /// Whether the limits permit another group.
+    fn has_room(&self) -> bool {
+        let config = &self.app.config.publish;
+        self.submitting.is_none()
+            && (self.submitted.is_empty()
+                || (self.submitted.len() < config.groups_in_flight
+                    && self.submitted_bytes < config.bytes_in_flight))
+    }
+
+    /// Reads from the request body. Ready if there was progress.
+    fn poll_incoming(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        if self.incoming.is_some() && self.poll_revocation(cx).is_ready() {
+            return Poll::Ready(());
+        }
+        let Some(incoming) = &mut self.incoming else {
+            return Poll::Pending;
+        };
+        match Pin::new(incoming).poll_frame(cx) {
+            Poll::Pending => return self.poll_line_timeout(cx),
+            Poll::Ready(Some(Ok(frame))) => {
+                if let Ok(data) = frame.into_data() {
+                    self.receive(&data);
+                }
+            }
+            Poll::Ready(None) => {
+                self.incoming = None;
+                let last = self.partial.split().freeze();
+                self.push_line(&last);
+            }
+            Poll::Ready(Some(Err(error))) => match decode_error(&error) {
+                Some(error) => self.reject_rest(error),
+                // The client has disconnected. The complete lines are published.
+                None => self.stop_reading(),
+            },
+        }
+        self.limit_partial();
+        Poll::Ready(())
+    }
+
+    /// Ready if the caller's access has changed. Further lines get its new permissions, or are not read.
+    fn poll_revocation(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        if !self.revocation.as_mut().is_some_and(|it| it.poll(cx)) {
+            return Poll::Pending;
+        }
+        match self.caller.successor() {
+            // A relay would take an error for the rejection of a transaction that it has acknowledged. Its next
+            // request gets the error, and the transaction stays in its spool.
+            _ if self.sequence.is_some() => self.stop_reading(),
+            Some(successor) => {
+                self.revocation = successor.revocation();
+                self.caller = successor;
+            }
+            None => self.reject_rest(ApiError::unavailable(
+                ACCESS_CHANGED_CODE,
+                "the token was revoked or has expired, and the stream ends here: send the remaining lines with a valid token",
+            )),
+        }
+        Poll::Ready(())
+    }
+
+    fn stop_reading(&mut self) {
+        self.incoming = None;
+        self.partial = BytesMut::new();
+        self.limit_partial();
+    }
+
+    /// Applies the memory and time limits to the incomplete line.
+    fn limit_partial(&mut self) {
+        let config = &self.app.config.publish;
+        if self.partial.is_empty() {
+            self.line_began = None;
+        } else {
+            self.line_began.get_or_insert_with(Instant::now);
+        }
+        if !self
+            .buffered
+            .try_set(self.partial.len(), config.buffered_bytes)
+        {
+            self.app.metrics.publish_overloaded.increment();
+            self.reject_rest(ApiError::bodies_overloaded());
+        }
+    }
+
+    /// Ready if the incomplete line has timed out, which ends the stream.
+    fn poll_line_timeout(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        let Some(began) = self.line_began else {
+            return Poll::Pending;
+        };
+        let due = began + self.app.config.publish.body_timeout;
+        let timer = self
+            .line_timer
+            .get_or_insert_with(|| Box::pin(sleep_until(due)));
+        loop {
+            ready!(timer.as_mut().poll(cx));
+            if due <= Instant::now() {
+                break;
+            }
+            timer.as_mut().reset(due);
+        }
+        let seconds = self.app.config.publish.body_timeout.as_secs();
+        self.reject_rest(ApiError::body_timeout(format!(
+            "the line was not complete after {seconds} s, and the stream ends here: send the remaining lines again"
+        )));
+        Poll::Ready(())
+    }
+
+    /// Splits received data into lines.
+    fn receive(&mut self, data: &Bytes) {
+        let now = Timestamp::from(SystemTime::now());
+        self.stamper.set_time(now);
+        self.validators = self.app.payload_validators();
+        // Commands are longer than lines, because the stamper adds fields.
+        self.group_bytes = self.group_bytes.max(data.len() + data.len() / 2);
+        let mut rest: &[u8] = data;
+        while let Some(end) = memchr::memchr(b'\n', rest) {
+            self.line_began = None;
+            let (line, following) = (&rest[..end], &rest[end + 1..]);
+            if self.partial.is_empty() {
+                self.push_line(line);
+            } else {
+                self.partial.extend_from_slice(line);
+                let line = self.partial.split().freeze();
+                self.push_line(&line);
+            }
+            if self.incoming.is_none() {
+                return;
+            }
+            rest = following;
+        }
+        if self.partial.len() + rest.len() > self.app.config.publish.line_bytes {
+            self.reject_long_line();
+            return;
+        }
+        self.partial.extend_from_slice(rest);
+    }
+
+    fn push_line(&mut self, line: &[u8]) {
+        if line.len() > self.app.config.publish.line_bytes {
+            self.reject_long_line();
+            return;
+        }
+        if line.trim_ascii().is_empty() {
+            return;
+        }
+        if self.group.is_empty() {
+            self.group.reserve(self.group_bytes);
+        }
+        if self.sequence.is_some() {
+            use_relayed_publisher(&mut self.stamper, line, &self.caller);
+        }
+        let limits = &self.app.config.limits;
+        let events = NewEvent::parse_line(line, limits).map_err(ApiError::from);
+        let pushed = events.and_then(|events| {
+            let (group, stamper) = (&mut self.group, &mut self.stamper);
+            push_transaction(
+                group,
+                &events,
+                self.sequence,
+                &self.caller,
+                &self.validators,
+                stamper,
+                limits,
+            )
+        });
+        // A rejected line uses up its number too.
+        self.sequence = self.sequence.map(next_number);
+        match pushed {
+            Ok(is_reported) => {
+                self.replies.push(Reply::Result);
+                self.replies.extend(is_reported.then_some(Reply::Skip));
+            }
+            Err(error) => {
+                self.app.metrics.publish_rejected.increment();
+                self.replies.push(Reply::Error(Box::new(error)));
+            }
+        }
+    }
+
+    /// Ends the stream, because the server does not read to the end of a too long line.
+    fn reject_long_line(&mut self) {
+        let limit = self.app.config.publish.line_bytes;
+        self.app.metrics.publish_rejected.increment();
+        self.reject_rest(ApiError::new(
+            StatusCode::PAYLOAD_TOO_LARGE,
+            "line_too_long",
+            format!(
+                "the line has more than {limit} bytes, and the stream ends here: split the transaction, and send the remaining lines again"
+            ),
+        ));
+    }
+
+    /// Answers the incomplete line with an error, and reads no further lines.
+    fn reject_rest(&mut self, error: ApiError) {
+        self.replies.push(Reply::Error(Box::new(error)));
+        self.incoming = None;
+        self.partial = BytesMut::new();
+        self.line_began = None;
+        // 0 bytes are always within the limit.
+        self.buffered.try_set(0, 0);
+    }
+
+    /// Submits the group.
+    fn submit(&mut self) {
+        let replies = std::mem::take(&mut self.replies);
+        let since = Instant::now();
+        if self.group.is_empty() {
+            self.submitted.push_back(SubmittedGroup {
+                submitted: None,
+                replies,
+                bytes: 0,
+                since,
+            });
+            return;
+        }
+        self.group_bytes = self.group.bytes_len();
+        let group = std::mem::take(&mut self.group).complete();
+        let future = self.app.backend.submit(group.clone());
+        self.submitting = Some(SubmittingGroup {
+            future,
+            group,
+            replies,
+            since,
+            retry: None,
+        });
+    }
+
+    /// Ready if the timeline has accepted or rejected the group.
+    fn poll_submitting(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        let Some(submitting) = &mut self.submitting else {
+            return Poll::Pending;
+        };
+        loop {
+            if let Some(retry) = &mut submitting.retry {
+                if retry.as_mut().poll(cx).is_pending() {
+                    return Poll::Pending;
+                }
+                submitting.retry = None;
+                submitting.future = self.app.backend.submit(submitting.group.clone());
+            }
+            let submitted = match submitting.future.as_mut().poll(cx) {
+                Poll::Pending => return Poll::Pending,
+                Poll::Ready(Err(ProposeFailure::Overloaded { retry_after })) => {
+                    let wait = self.app.config.publish.overload_wait;
+                    if submitting.since.elapsed() + retry_after <= wait {
+                        submitting.retry = Some(Box::pin(sleep(retry_after)));
+                        continue;
+                    }
+                    // The publisher notices the overload only now.
+                    self.app.metrics.publish_overloaded.increment();
+                    failed(ProposeFailure::Overloaded { retry_after })
+                }
+                Poll::Ready(Err(failure)) => failed(failure),
+                Poll::Ready(Ok(submitted)) => submitted,
+            };
+            let bytes = submitting.group.bytes_len();
+            self.submitted_bytes += bytes;
+            let (replies, since) = (std::mem::take(&mut submitting.replies), submitting.since);
+            self.submitting = None;
+            self.submitted.push_back(SubmittedGroup {
+                submitted: Some(submitted),
+                replies,
+                bytes,
+                since,
+            });
+            return Poll::Ready(());
+        }
+    }
+
+    /// Ready if the oldest submitted group has its results.
+    fn poll_submitted(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        let Some(first) = self.submitted.front_mut() else {
+            return Poll::Pending;
+        };
+        let results = match &mut first.submitted {
+            None => Ok(Vec::new()),
+            Some(submitted) => match submitted.as_mut().poll(cx) {
+                Poll::Pending => return Poll::Pending,
+                Poll::Ready(results) => results,
+            },
+        };
+        if first.submitted.is_some() && results.is_ok() {
+            self.app
+                .metrics
+                .publish_latency
+                .observe(first.since.elapsed());
+        }
+        self.submitted_bytes -= first.bytes;
+        let replies = std::mem::take(&mut first.replies);
+        self.submitted.pop_front();
+        self.answer(replies, results);
+        Poll::Ready(())
+    }
+
+    fn answer(&mut self, replies: Vec<Reply>, results: Result<Vec<CommandResult>, ProposeFailure>) {
+        let (mut results, failure) = match results {
+            Ok(results) => (results.into_iter(), None),
+            Err(failure) => (Vec::new().into_iter(), Some(ApiError::from(failure))),
+        };
+        for reply in replies {
+            let answer = match reply {
+                Reply::Error(error) => Err(*error),
+                Reply::Skip => {
+                    results.next();
+                    continue;
+                }
+                Reply::Result => match (results.next(), &failure) {
+                    (Some(result), _) => Published::from_result(result, &self.app.metrics),
+                    (None, Some(failure)) => Err(failure.clone()),
+                    (None, None) => {
+                        Err(ApiError::internal("the timeline gave no result for a line"))
+                    }
+                },
+            };
+            match answer {
+                Ok(published) => published.push_line(&mut self.out),
+                Err(error) => {
+                    self.out
+                        .extend_from_slice(error.to_json().to_string().as_bytes());
+                    self.out.extend_from_slice(b"\n");
+                }
+            }
+        }
+    }
+}
+
+fn failed(failure: ProposeFailure) -> Submitted {
+    Box::pin(std::future::ready(Err(failure)))
+}
+
+impl HttpBody for LineResults {
+    type Data = Bytes;
+    type Error = std::convert::Infallible;
+
+    fn poll_frame(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
+        let this = self.get_mut();
+        loop {
+            let mut moved = this.poll_submitting(cx).is_ready();
+            while this.out.len() < RESPONSE_BYTES && this.poll_submitted(cx).is_ready() {
+                moved = true;
+            }
+            // At shutdown, the received lines still get their results.
+            if this.incoming.is_some() && this.shutdown.poll(cx) {
+                this.stop_reading();
+            }
+            let mut is_idle = this.incoming.is_none();
+            while !is_idle && this.has_room() {
+                if this.group.bytes_len() >= this.app.config.publish.group_bytes
+                    || this.replies.len() >= GROUP_LINES_MAX
+                {
+                    break;
+                }
+                match this.poll_incoming(cx) {
+                    Poll::Ready(()) => moved = true,
+                    Poll::Pending => is_idle = true,
+                }
+                is_idle |= this.incoming.is_none();
+            }
+            if !this.replies.is_empty() && this.has_room() {
+                this.submit();
+                moved = true;
+            }
+            if !this.out.is_empty() {
+                return Poll::Ready(Some(Ok(Frame::data(this.out.split().freeze()))));
+            }
+            let is_done = this.incoming.is_none()
+                && this.replies.is_empty()
+                && this.submitting.is_none()
+                && this.submitted.is_empty();
+            if is_done {
+                return Poll::Ready(None);
+            }
+            if !moved {
+                return Poll::Pending;
+            }
+        }
+    }
+}

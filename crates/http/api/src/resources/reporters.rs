@@ -1,0 +1,43 @@
+//! `GET /v1/events/{index}/reporters`: the nodes that reported an event.
+
+use axum::extract::{Path, RawQuery};
+use axum::response::Response;
+use http::StatusCode;
+use serde_json::{Value, json};
+use tidings_event::Index;
+
+use crate::app::ServerApp;
+use crate::error::ApiError;
+use crate::handling::freshness::read_state;
+use crate::protocol::response::json_response;
+
+/// Lists the nodes, the first reporter first.
+pub(crate) async fn get(
+    app: ServerApp,
+    Path(index): Path<String>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    let view = read_state(&app, query.as_deref()).await?;
+    let index: u64 = index.parse().map_err(|_| {
+        ApiError::bad_request(
+            "index_invalid",
+            "the index is not a number: use the Index of an event",
+        )
+    })?;
+    let reports = view.reports(Index(index)).ok_or_else(|| {
+        ApiError::new(
+            StatusCode::NOT_FOUND,
+            "no_reporters",
+            format!(
+                "no reporters are recorded for index {index}: the event has no ReportKey, is too old, or does not exist"
+            ),
+        )
+    })?;
+    let reporters: Vec<Value> = reports
+        .iter()
+        .map(|report| json!({ "Node": report.node, "Time": report.time }))
+        .collect();
+    Ok(json_response(
+        &json!({ "Index": index, "Reporters": reporters }),
+    ))
+}

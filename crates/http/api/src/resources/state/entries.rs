@@ -1,0 +1,552 @@
+//! `/v1/state/{topic}`: reads and changes entries of the state.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use axum::extract::{Path, RawQuery, Request};
+use axum::response::{IntoResponse, Response};
+use bytes::{Bytes, BytesMut};
+use http::{HeaderValue, StatusCode};
+use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use serde_json::json;
+use serde_json::value::RawValue;
+use tidings_access::{Grants, Permission};
+use tidings_event::{
+    DEFAULT_NAMESPACE, EventError, Filter, FrameView, Index, NamespaceSet, NewEvent, Rules,
+    TopicSet, push_json_string,
+};
+use tidings_timeline::{CommandGroup, Entry, EntryChange, EntryName, Outcome, StateView};
+
+use crate::access::caller::Caller;
+use crate::app::{App, ServerApp};
+use crate::backend::timeline::CommandResult;
+use crate::error::{ApiError, excerpt};
+use crate::handling::blocking_query::BlockingQuery;
+use crate::handling::filter_parameters::{compile_filter, parse_severity, wants_summaries};
+use crate::handling::freshness::{Freshness, with_index_headers};
+use crate::handling::propose::propose;
+use crate::handling::request_body::read_body;
+use crate::protocol::query_parameters::QueryParameters;
+use crate::protocol::response::{json_response, json_text_response, set_no_store};
+
+/// Default types of the events about changed entries.
+const TYPE_PUT: &str = "EntryPut";
+const TYPE_DELETED: &str = "EntryDeleted";
+
+/// `PUT /v1/state/{topic}/{key}`.
+pub(crate) async fn put(
+    app: ServerApp,
+    caller: Caller,
+    Path((topic, key)): Path<(String, String)>,
+    RawQuery(query): RawQuery,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let config = &app.config.publish;
+    let body = read_body(&app, request.into_body(), config.body_bytes).await?;
+    let payload: &RawValue = serde_json::from_slice(&body).map_err(|error| {
+        ApiError::from(EventError::Malformed {
+            what: "body",
+            detail: error.to_string(),
+        })
+    })?;
+    if !payload.get().starts_with('{') {
+        return Err(ApiError::bad_request(
+            "payload_kind",
+            "the body is not a JSON object: send the entry's payload as an object",
+        ));
+    }
+    let query = query.as_deref();
+    change(&app, &caller, &topic, &key, query, Change::Put(payload)).await
+}
+
+/// `DELETE /v1/state/{topic}/{key}`.
+pub(crate) async fn delete(
+    app: ServerApp,
+    caller: Caller,
+    Path((topic, key)): Path<(String, String)>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    let query = query.as_deref();
+    change(&app, &caller, &topic, &key, query, Change::Delete).await
+}
+
+#[derive(Clone, Copy)]
+enum Change<'a> {
+    Put(&'a RawValue),
+    Delete,
+}
+
+async fn change(
+    app: &ServerApp,
+    caller: &Caller,
+    topic: &str,
+    key: &str,
+    query: Option<&str>,
+    change: Change<'_>,
+) -> Result<Response, ApiError> {
+    let query = QueryParameters::parse(query);
+    // An invalid condition must not be ignored, because the change would then be unconditional.
+    let cas = match query.first("cas") {
+        None => None,
+        Some(text) => Some(text.parse().ok().filter(|cas| *cas != u64::MAX).map(Index).ok_or_else(|| {
+            ApiError::bad_request(
+                "cas_invalid",
+                "cas is not an index: use the ModifyIndex that you have read, or 0 for an entry that must not exist",
+            )
+        })?),
+    };
+    let (payload, default_type) = match change {
+        Change::Put(payload) => (payload, TYPE_PUT),
+        Change::Delete => (RawValue::NULL, TYPE_DELETED),
+    };
+    let event = NewEvent {
+        topic: topic.into(),
+        r#type: query.get("type").unwrap_or(default_type).into(),
+        key: key.into(),
+        namespace: query.get("namespace").unwrap_or(DEFAULT_NAMESPACE).into(),
+        filter_keys: None,
+        id: None,
+        time: None,
+        node: None,
+        source: None,
+        report_key: None,
+        payload: Cow::Borrowed(payload),
+    };
+    caller.check_write(&event)?;
+    let commands = |cas| -> Result<CommandGroup, ApiError> {
+        let mut group = CommandGroup::new();
+        let entry = EntryChange { cas, event: &event };
+        let (stamper, limits) = (&mut app.stamper_for(caller), &app.config.limits);
+        match change {
+            Change::Put(_) => group.put_entry(entry, stamper, limits),
+            Change::Delete => group.delete_entry(entry, stamper, limits),
+        }
+        .map_err(|error| {
+            app.metrics.publish_rejected.increment();
+            ApiError::from(error)
+        })?;
+        Ok(group)
+    };
+    // Only a conditional put is marked as the creation of its entry, which proves later that there was none before.
+    let is_new = matches!((change, cas), (Change::Put(_), None))
+        && (app.state().entry(topic, &event.namespace, key)).is_none();
+    let first_cas = if is_new { Some(Index::ZERO) } else { cas };
+    let mut result = propose(app, commands(first_cas)?).await?.pop();
+    if is_new && matches!(result, Some(CommandResult::Applied(Outcome::Rejected(_)))) {
+        result = propose(app, commands(None)?).await?.pop();
+    }
+    let index = match result {
+        Some(CommandResult::Applied(Outcome::Stored { index } | Outcome::Deleted { index })) => {
+            index
+        }
+        Some(CommandResult::Applied(Outcome::Rejected(rejection))) => {
+            app.metrics.publish_rejected.increment();
+            return Err(ApiError::from(*rejection));
+        }
+        other => {
+            return Err(ApiError::internal(format!(
+                "unexpected result {other:?} of a change to an entry"
+            )));
+        }
+    };
+    app.metrics.state_changes.increment();
+    Ok(json_response(&json!({ "Index": index.get() })))
+}
+
+/// `GET /v1/state/{topic}/{key}`.
+pub(crate) async fn get(
+    app: ServerApp,
+    caller: Caller,
+    Path((topic, key)): Path<(String, String)>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    let query = QueryParameters::parse(query.as_deref());
+    let given = entry_namespace(&query)?;
+    let namespace = given.unwrap_or(DEFAULT_NAMESPACE);
+    caller.check_read([topic.as_str()], Some(namespace))?;
+    let grants = caller.grants();
+    let is_visible = |entry: &&Arc<Entry>| {
+        let EntryName {
+            namespace,
+            topic,
+            key,
+        } = &entry.name;
+        grants.permits(Permission::Read, namespace, topic, key)
+    };
+    // Some entries, such as nodes, belong to no namespace. Clients find them without knowing that.
+    let find = |view: &StateView| {
+        let named = view.entry(&topic, namespace, &key);
+        let unnamed = || view.entry(&topic, "", &key).filter(|_| given.is_none());
+        named.or_else(unnamed).filter(is_visible).cloned()
+    };
+    let with_summary = wants_summaries(&query)?;
+    let blocking = BlockingQuery::parse(&app, &query)?;
+    Freshness::parse(&query)?.wait(&app).await?;
+    let view = if grants.is_unlimited() || find(&app.state()).is_some() {
+        let index_of = |view: &StateView| match find(view) {
+            Some(entry) => entry.modify_index,
+            None => topic_index(view, &topic, grants),
+        };
+        blocking.wait(&app, index_of).await
+    } else {
+        let filter = visible_events(&caller, &topic, namespace);
+        let is_selected = |changed: &str| changed == key;
+        blocking.wait_for_visible(&app, filter, is_selected).await
+    };
+    let mut response = match find(&view) {
+        Some(entry) => {
+            let mut body = BytesMut::new();
+            let rules = with_summary.then(|| app.rules());
+            push_entry(&mut body, &entry, &entry.line(), rules.as_ref())?;
+            body.extend_from_slice(b"\n");
+            with_index_headers(&app, json_text_response(body), &view, entry.modify_index)
+        }
+        None => {
+            let error = ApiError::new(
+                StatusCode::NOT_FOUND,
+                "no_entry",
+                format!(
+                    "there is no entry {:?} in topic {:?} and namespace {:?}",
+                    excerpt(&key),
+                    excerpt(&topic),
+                    excerpt(namespace)
+                ),
+            );
+            let index = topic_index(&view, &topic, grants);
+            with_index_headers(&app, error.into_response(), &view, index)
+        }
+    };
+    set_no_store(response.headers_mut());
+    Ok(response)
+}
+
+/// `GET /v1/state/{topic}`.
+pub(crate) async fn list(
+    app: ServerApp,
+    caller: Caller,
+    Path(topic): Path<String>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    let query = QueryParameters::parse(query.as_deref());
+    let blocking = BlockingQuery::parse(&app, &query)?;
+    let freshness = Freshness::parse(&query)?;
+    let entries_max = parse_per_page(&app, &query)?;
+    let from = match query.get("next_token") {
+        None => EntryName {
+            topic: topic.as_str().into(),
+            namespace: "".into(),
+            key: "".into(),
+        },
+        Some(token) => parse_token(&topic, token)?,
+    };
+    let namespace = query.get("namespace").unwrap_or(DEFAULT_NAMESPACE);
+    caller.check_read([topic.as_str()], Some(namespace))?;
+    let names = NameFilter {
+        namespace: (namespace != "*").then(|| namespace.into()),
+        prefix: query.first("prefix").unwrap_or_default().into(),
+    };
+    let page = Page {
+        grants: Arc::clone(caller.grants()),
+        from,
+        names,
+        filter: parse_content_filter(&app, &query).await?,
+        with_summaries: wants_summaries(&query)?,
+        entries_max,
+        bytes_max: app.config.state.page_bytes_max,
+        scan_max: app.config.state.scan_entries_max.max(1),
+    };
+    freshness.wait(&app).await?;
+    let view = if caller.grants().is_unlimited() {
+        blocking.wait(&app, |view| view.topic_index(&topic)).await
+    } else {
+        let filter = visible_events(&caller, &topic, namespace);
+        let is_selected = |key: &str| key.starts_with(&*page.names.prefix);
+        blocking.wait_for_visible(&app, filter, is_selected).await
+    };
+    // Filtering many entries takes long enough to delay other requests.
+    let (body, next) = {
+        let view = Arc::clone(&view);
+        app.permits
+            .state_reads
+            .run(move || page.read(&view))
+            .await
+            .map_err(|_| ApiError::internal("cannot list the entries"))??
+    };
+    let mut response = with_index_headers(
+        &app,
+        json_text_response(app.permits.list_body(body)?),
+        &view,
+        topic_index(&view, &topic, caller.grants()),
+    );
+    let headers = response.headers_mut();
+    set_no_store(headers);
+    if let Some(next) = next.and_then(|next| HeaderValue::from_str(&next_token(&next)).ok()) {
+        headers.insert("x-nomad-nexttoken", next);
+    }
+    Ok(response)
+}
+
+/// The namespace of a single entry, if the request names one.
+pub(crate) fn entry_namespace<'a>(
+    query: &'a QueryParameters<'_>,
+) -> Result<Option<&'a str>, ApiError> {
+    match query.get("namespace") {
+        Some("*") => Err(ApiError::bad_request(
+            "namespace_invalid",
+            "an entry is in one namespace: use its name instead of *",
+        )),
+        given => Ok(given),
+    }
+}
+
+/// Selects entries by the content of the event that changed them last.
+pub(crate) async fn parse_content_filter(
+    app: &App,
+    query: &QueryParameters<'_>,
+) -> Result<Filter, ApiError> {
+    let filter = Filter::new(
+        TopicSet::everything(),
+        NamespaceSet::All,
+        compile_filter(query).await?,
+    );
+    Ok(filter
+        .at_least(parse_severity(query)?)
+        .with_rules(app.rules()))
+}
+
+/// The number of entries in a full page.
+pub(crate) fn parse_per_page(app: &App, query: &QueryParameters<'_>) -> Result<usize, ApiError> {
+    let per_page = match query.get("per_page") {
+        None => None,
+        Some(text) => Some(text.parse::<i32>().map_err(|_| {
+            ApiError::bad_request(
+                "per_page_invalid",
+                "Expect a number for `per_page` query string parameter",
+            )
+        })?),
+    };
+    let most = app.config.state.page_entries_max.max(1);
+    let per_page = per_page
+        .and_then(|count| usize::try_from(count).ok())
+        .filter(|count| *count > 0);
+    Ok(per_page.unwrap_or(most).min(most))
+}
+
+/// The index with which the caller can wait for the next change of a topic. That of the topic's last change could belong
+/// to an entry that the caller may not see. Every caller may know the newest index.
+fn topic_index(view: &StateView, topic: &str, grants: &Grants) -> Index {
+    match grants.is_unlimited() {
+        true => view.topic_index(topic),
+        false => view.index,
+    }
+}
+
+/// The events of a topic and namespace that the caller may see.
+pub(crate) fn visible_events(caller: &Caller, topic: &str, namespace: &str) -> Filter {
+    let namespaces = NamespaceSet::parse(Some(namespace));
+    caller.limit(Filter::new(TopicSet::parse([topic]), namespaces, None))
+}
+
+/// The parameters of a list.
+struct Page {
+    /// What the caller may see.
+    grants: Arc<Grants>,
+    from: EntryName,
+    names: NameFilter,
+    /// Selects entries by the event that changed them last.
+    filter: Filter,
+    with_summaries: bool,
+    entries_max: usize,
+    bytes_max: usize,
+    scan_max: usize,
+}
+
+impl Page {
+    /// Returns the entries as a JSON array, and the first entry of the next page. Entries that the caller may not see
+    /// have no effect on either.
+    fn read(self, view: &StateView) -> Result<(Bytes, Option<EntryName>), ApiError> {
+        let mut body = BytesMut::from(&b"["[..]);
+        let (mut shown, mut scanned) = (0, 0);
+        let mut entries = view.list_from(self.from.clone());
+        while let Some(entry) = entries.next() {
+            let is_full = shown >= self.entries_max
+                || scanned >= self.scan_max
+                || body.len() >= self.bytes_max;
+            let name = self.names.check(&entry.name);
+            let EntryName {
+                namespace,
+                topic,
+                key,
+            } = &entry.name;
+            let is_visible = (self.grants).permits(Permission::Read, namespace, topic, key);
+            if is_visible && is_full && (name == NameCheck::Selected || scanned >= self.scan_max) {
+                body.extend_from_slice(b"]\n");
+                return Ok((body.freeze(), Some(entry.name.clone())));
+            }
+            scanned += usize::from(is_visible);
+            match name {
+                NameCheck::Selected => {}
+                NameCheck::SkipTo(next) => {
+                    entries = view.list_from(next);
+                    continue;
+                }
+                NameCheck::Done => break,
+            }
+            if !is_visible {
+                continue;
+            }
+            let line = entry.line();
+            if self.filter.reads_content() && !matches(&self.filter, &line)? {
+                continue;
+            }
+            if shown > 0 {
+                body.extend_from_slice(b",");
+            }
+            let rules = self.with_summaries.then(|| self.filter.rules());
+            push_entry(&mut body, entry, &line, rules)?;
+            shown += 1;
+        }
+        body.extend_from_slice(b"]\n");
+        Ok((body.freeze(), None))
+    }
+}
+
+/// Selects entries of a topic by namespace and prefix.
+struct NameFilter {
+    /// `None`: all namespaces. Entries without a namespace are always selected.
+    namespace: Option<Arc<str>>,
+    prefix: Arc<str>,
+}
+
+/// Whether an entry is selected. If not, where the next one may be, so that a list costs nothing for the entries between.
+#[derive(Debug, PartialEq, Eq)]
+enum NameCheck {
+    Selected,
+    SkipTo(EntryName),
+    Done,
+}
+
+impl NameFilter {
+    fn check(&self, name: &EntryName) -> NameCheck {
+        let skip_to = |namespace: Arc<str>, key: Arc<str>| {
+            NameCheck::SkipTo(EntryName {
+                topic: Arc::clone(&name.topic),
+                namespace,
+                key,
+            })
+        };
+        let wanted = self.namespace.as_ref();
+        let is_empty = name.namespace.is_empty();
+        if is_empty || wanted.is_none_or(|wanted| *wanted == name.namespace) {
+            if name.key.starts_with(&*self.prefix) {
+                return NameCheck::Selected;
+            }
+            if name.key < self.prefix {
+                return skip_to(Arc::clone(&name.namespace), Arc::clone(&self.prefix));
+            }
+        }
+        match wanted {
+            // The smallest text after the namespace.
+            None => skip_to(format!("{}\0", name.namespace).into(), "".into()),
+            Some(wanted) if name.namespace < *wanted => {
+                skip_to(Arc::clone(wanted), Arc::clone(&self.prefix))
+            }
+            Some(_) => NameCheck::Done,
+        }
+    }
+}
+
+pub(crate) fn matches(filter: &Filter, line: &[u8]) -> Result<bool, ApiError> {
+    let frame = FrameView::parse(line).map_err(|_| malformed_entry())?;
+    Ok(frame.events().iter().any(|event| filter.matches(event)))
+}
+
+/// Appends an entry as a JSON object; with `rules`, it has the summary of the event that changed it last.
+pub(crate) fn push_entry(
+    out: &mut BytesMut,
+    entry: &Entry,
+    line: &[u8],
+    rules: Option<&Rules>,
+) -> Result<(), ApiError> {
+    let frame = FrameView::parse(line).map_err(|_| malformed_entry())?;
+    let event = frame.events().first().ok_or_else(malformed_entry)?;
+    let mut text = Vec::with_capacity(line.len() + 128);
+    for (name, value) in [
+        (&b"{\"Topic\":"[..], &entry.name.topic),
+        (b",\"Namespace\":", &entry.name.namespace),
+        (b",\"Key\":", &entry.name.key),
+    ] {
+        text.extend_from_slice(name);
+        push_json_string(value, &mut text);
+    }
+    out.extend_from_slice(&text);
+    out.extend_from_slice(
+        format!(
+            ",\"CreateIndex\":{},\"ModifyIndex\":{},\"Time\":\"{}\",\"Payload\":",
+            entry.create_index, entry.modify_index, entry.time
+        )
+        .as_bytes(),
+    );
+    out.extend_from_slice(event.payload().as_bytes());
+    if let Some(rules) = rules {
+        text.clear();
+        rules.push_summary_field(event, &mut text);
+        out.extend_from_slice(&text);
+    }
+    out.extend_from_slice(b"}");
+    Ok(())
+}
+
+fn malformed_entry() -> ApiError {
+    ApiError::internal("an entry of the state is malformed")
+}
+
+/// Encodes the start of the next page. Clients treat the token as opaque.
+pub(crate) fn next_token(name: &EntryName) -> String {
+    format!(
+        "{}.{}",
+        utf8_percent_encode(&name.namespace, NON_ALPHANUMERIC),
+        utf8_percent_encode(&name.key, NON_ALPHANUMERIC)
+    )
+}
+
+pub(crate) fn parse_token(topic: &str, token: &str) -> Result<EntryName, ApiError> {
+    let invalid = || {
+        ApiError::bad_request(
+            "next_token_invalid",
+            "invalid next_token: use the X-Nomad-NextToken header of the previous page, unchanged",
+        )
+    };
+    let (namespace, key) = token.split_once('.').ok_or_else(invalid)?;
+    let decode = |text| {
+        percent_decode_str(text)
+            .decode_utf8()
+            .map_err(|_| invalid())
+    };
+    Ok(EntryName {
+        topic: topic.into(),
+        namespace: (*decode(namespace)?).into(),
+        key: (*decode(key)?).into(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn page_tokens_round_trip_any_entry_name() {
+        for (namespace, key) in [("", ""), ("default", "a.b/c %"), ("n.s", "ä")] {
+            let name = EntryName {
+                topic: "T".into(),
+                namespace: namespace.into(),
+                key: key.into(),
+            };
+            assert_eq!(parse_token("T", &next_token(&name)).unwrap(), name);
+        }
+        assert_eq!(
+            parse_token("T", "x").unwrap_err().code,
+            "next_token_invalid"
+        );
+    }
+}

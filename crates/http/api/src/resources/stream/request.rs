@@ -1,0 +1,289 @@
+use std::time::Duration;
+
+use http::{HeaderMap, HeaderValue, StatusCode};
+use sha2::{Digest as _, Sha256};
+use tidings_event::{Filter, Index, NamespaceSet, Severity};
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
+
+use super::nomad_topics::check_nomad_topics;
+use crate::access::caller::Caller;
+use crate::app::App;
+use crate::backend::Backend;
+use crate::backend::upstream::{FollowRequest, FollowStart};
+use crate::error::{ApiError, excerpt};
+use crate::handling::filter_parameters::{
+    compile_filter, parse_severity, parse_topics, wants_summaries,
+};
+use crate::protocol::query_parameters::QueryParameters;
+use tidings_go_format::{GoDuration, parse_int};
+
+/// Shortest interval between heartbeats that a client can request. Frequent heartbeats help a client to detect a
+/// stalled server, but cost work on every server that it follows.
+const HEARTBEAT_MIN: Duration = Duration::from_secs(1);
+
+/// How a stream is sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Transport {
+    Lines,
+    Sse,
+    WebSocket,
+}
+
+/// What a line or message of a stream contains.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Format {
+    Frames,
+    Events,
+    CloudEvents,
+    /// Messages of GlusterFS. Other events are left out.
+    Gluster,
+}
+
+/// The heartbeats that a client requests.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Heartbeat {
+    pub(crate) interval: Duration,
+    /// Whether a heartbeat includes the last frame that the stream has considered.
+    pub(crate) with_progress: bool,
+}
+
+impl Heartbeat {
+    /// Ticks when a heartbeat is due, first after one interval.
+    pub(crate) fn timer(self) -> Interval {
+        let mut timer = interval_at(Instant::now() + self.interval, self.interval);
+        timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        timer
+    }
+}
+
+/// The parameters of a stream.
+#[derive(Clone, Debug)]
+pub(crate) struct StreamRequest {
+    pub(crate) follow: FollowRequest,
+    /// `None` if the client names none.
+    pub(crate) format: Option<Format>,
+    pub(crate) heartbeat: Heartbeat,
+    /// Whether each event gets the field `Summary`.
+    pub(crate) with_summaries: bool,
+}
+
+impl StreamRequest {
+    /// Parses the query string. `resume_after` is the `Last-Event-ID` of the request.
+    ///
+    /// Where Nomad has the same parameter, the errors and their order are Nomad's. Unknown parameters are ignored,
+    /// as in Nomad.
+    pub(crate) async fn parse(
+        app: &App,
+        query: Option<&str>,
+        transport: Transport,
+        resume_after: Option<Index>,
+        caller: &Caller,
+    ) -> Result<StreamRequest, ApiError> {
+        let config = &app.config.stream;
+        let query = QueryParameters::parse(query);
+        let index = match query.get("index") {
+            None => 0,
+            Some(text) => parse_int(text).map_err(|error| {
+                ApiError::bad_request("index_invalid", format!("Unable to parse index: {error}"))
+            })?,
+        };
+        // Tidings' own clients always request progress, and Nomad's never do.
+        if transport == Transport::Lines && query.first("progress").is_none() {
+            check_nomad_topics(&query)?;
+        }
+        let topics = parse_topics(&query, config.topics_max)?;
+        caller.check_read(query.all("topic"), query.first("namespace"))?;
+        let index = u64::try_from(index)
+            .map_err(|_| ApiError::bad_request("index_invalid", "Invalid index"))?;
+        let region = query.get("region").unwrap_or_default();
+        if !region.is_empty() && region != "global" && region != app.config.region {
+            return Err(ApiError::new(
+                StatusCode::INTERNAL_SERVER_ERROR,
+                "no_path_to_region",
+                "No path to region",
+            ));
+        }
+        if !config.enabled {
+            return Err(ApiError::new(
+                StatusCode::INTERNAL_SERVER_ERROR,
+                "stream_disabled",
+                "EventBroker not configured",
+            ));
+        }
+        // A browser reconnects with the same URL, so its header is newer than the parameter.
+        let last_index = query.get("last_index").map(parse_last_index).transpose()?;
+        let resume_after = resume_after.or(last_index);
+        let from = parse_start(&query, index)?;
+        let format = parse_format(&query, transport)?;
+        let with_progress = parse_flag(&query, "progress")?;
+        let strict = parse_flag(&query, "strict")?;
+        let interval = parse_heartbeat(&query, config.heartbeat)?;
+        let severity = parse_severity(&query)?;
+        let with_summaries = wants_summaries(&query)?;
+        let namespaces = NamespaceSet::parse(query.first("namespace"));
+        let expression = compile_filter(&query).await?;
+        let text = expression.as_ref().map(|it| it.text().to_owned());
+        let filter = Filter::new(topics, namespaces, expression).at_least(severity);
+        if let Backend::Relay(upstream) = &app.backend
+            && (with_summaries || severity > Severity::Info || query.get("search").is_some())
+        {
+            app.relay_catalog.refresh_for_stream(upstream).await;
+        }
+        Ok(StreamRequest {
+            follow: FollowRequest {
+                filter: caller.limit(filter.with_current_rules(app.current_rules())),
+                topics: query.all("topic").map(str::to_owned).collect(),
+                namespace: query.first("namespace").map(str::to_owned),
+                expression: text,
+                from: resume_after.map_or(from, |last| FollowStart::At(last.next())),
+                caller: permissions_key(app, caller)?,
+                or_snapshot: resume_after.is_some() && from == FollowStart::Snapshot,
+                strict,
+            },
+            format,
+            heartbeat: Heartbeat {
+                interval,
+                with_progress,
+            },
+            with_summaries,
+        })
+    }
+
+    /// Checks that the events of a format can have what the client requests.
+    pub(crate) fn check_format(&self, format: Format) -> Result<(), ApiError> {
+        if self.with_summaries && matches!(format, Format::CloudEvents | Format::Gluster) {
+            return Err(ApiError::bad_request(
+                "summary_invalid",
+                "the formats cloudevents and gluster have no field for a summary: remove summary=true, or use format=frame",
+            ));
+        }
+        Ok(())
+    }
+
+    /// The headers that confirm `severity` and `summary`. Earlier versions ignore both parameters without an error.
+    pub(crate) fn confirming_headers(&self) -> HeaderMap {
+        let mut headers = HeaderMap::new();
+        let severity = self.follow.filter.severity();
+        if severity > Severity::Info {
+            headers.insert(
+                "x-tidings-severity",
+                HeaderValue::from_static(severity.as_str()),
+            );
+        }
+        if self.with_summaries {
+            headers.insert("x-tidings-summary", HeaderValue::from_static("true"));
+        }
+        headers
+    }
+}
+
+/// The key by which a relay shares filtered frames among subscribers. An accessor ID would not do: it stays the same when
+/// the permissions change, and several JSON Web Tokens with different permissions can have one.
+fn permissions_key(app: &App, caller: &Caller) -> Result<String, ApiError> {
+    let grants = caller.grants();
+    if grants.is_unlimited() || matches!(app.backend, Backend::Server(_)) {
+        return Ok(String::new());
+    }
+    let json = serde_json::to_vec(&**grants);
+    let json = json.map_err(|error| ApiError::internal(error.to_string()))?;
+    Ok(format!("{:x}", Sha256::digest(json)))
+}
+
+/// Parses the index after which a stream resumes.
+pub(crate) fn parse_last_index(text: &str) -> Result<Index, ApiError> {
+    // Indexes end at 2^63-1, as in Nomad. So there is always a next one.
+    text.trim()
+        .parse()
+        .ok()
+        .filter(|last| i64::try_from(*last).is_ok())
+        .map(Index)
+        .ok_or_else(|| {
+            ApiError::bad_request(
+                "last_index_invalid",
+                format!(
+                    "the last index {:?} is not a number: use the index of the last frame that you received",
+                    excerpt(text)
+                ),
+            )
+        })
+}
+
+fn parse_start(query: &QueryParameters<'_>, index: u64) -> Result<FollowStart, ApiError> {
+    let start = match query.get("from") {
+        None if index == 0 => return Ok(FollowStart::Backlog),
+        None => return Ok(FollowStart::At(Index(index))),
+        Some("beginning") => FollowStart::Beginning,
+        Some("now") => FollowStart::Now,
+        Some("snapshot") => FollowStart::Snapshot,
+        Some(other) => {
+            return Err(ApiError::bad_request(
+                "from_invalid",
+                format!(
+                    "from={} is not supported: use beginning, now or snapshot",
+                    excerpt(other)
+                ),
+            ));
+        }
+    };
+    // Nomad's Go client always sends an index: 0 if the caller gave none.
+    if index != 0 {
+        return Err(ApiError::bad_request(
+            "from_and_index",
+            "from and index exclude each other: use one of them",
+        ));
+    }
+    Ok(start)
+}
+
+fn parse_format(
+    query: &QueryParameters<'_>,
+    transport: Transport,
+) -> Result<Option<Format>, ApiError> {
+    let is_websocket = transport == Transport::WebSocket;
+    match query.get("format") {
+        None => Ok(None),
+        Some("frame") => Ok(Some(Format::Frames)),
+        Some("event") if is_websocket => Ok(Some(Format::Events)),
+        Some("cloudevents") => Ok(Some(Format::CloudEvents)),
+        Some("gluster") => Ok(Some(Format::Gluster)),
+        Some(other) => Err(ApiError::bad_request(
+            "format_invalid",
+            format!(
+                "format={} is not supported here: use {}frame, cloudevents or gluster",
+                excerpt(other),
+                if is_websocket { "event, " } else { "" }
+            ),
+        )),
+    }
+}
+
+/// Parses the interval of heartbeats, which is at least [`HEARTBEAT_MIN`] and at most the server's own.
+fn parse_heartbeat(
+    query: &QueryParameters<'_>,
+    server_interval: Duration,
+) -> Result<Duration, ApiError> {
+    let Some(text) = query.get("heartbeat") else {
+        return Ok(server_interval);
+    };
+    match text.parse() {
+        Ok(GoDuration(interval)) if !interval.is_zero() => {
+            Ok(interval.max(HEARTBEAT_MIN).min(server_interval))
+        }
+        _ => Err(ApiError::bad_request(
+            "heartbeat_invalid",
+            format!(
+                "heartbeat={} is not a duration: use, for example, 5s",
+                excerpt(text)
+            ),
+        )),
+    }
+}
+
+fn parse_flag(query: &QueryParameters<'_>, name: &'static str) -> Result<bool, ApiError> {
+    query.flag(name).map_err(|value| {
+        ApiError::bad_request(
+            "flag_invalid",
+            format!("{name}={} is neither true nor false", excerpt(value)),
+        )
+    })
+}

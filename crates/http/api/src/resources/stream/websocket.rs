@@ -1,0 +1,386 @@
+use std::future::{pending, poll_fn};
+use std::sync::Arc;
+use std::task::Poll;
+
+use axum::extract::ws::rejection::WebSocketUpgradeRejection;
+use axum::extract::ws::{CloseFrame, Message, Utf8Bytes, WebSocket, WebSocketUpgrade, close_code};
+use axum::extract::{Extension, RawQuery, State};
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use futures_util::SinkExt;
+use http::{HeaderMap, HeaderValue, StatusCode, header};
+use tidings_event::{FrameError, FrameView, to_cloudevent};
+use tokio::task::yield_now;
+use tokio::time::timeout;
+use tokio_tungstenite::tungstenite::error::{Error as WebSocketError, ProtocolError};
+use tracing::{debug, error};
+
+use super::encoding::progress_line;
+use super::request::{Format, Heartbeat, StreamRequest, Transport};
+use super::source::{self, FrameSource, StreamEnd};
+use super::subprotocol::Subprotocol;
+use crate::access::caller::Caller;
+use crate::access::limits_by_address::Caller as LimitedCaller;
+use crate::app::App;
+use crate::backend::upstream::FollowChunk;
+use crate::error::ApiError;
+use crate::metrics::GaugeGuard;
+use crate::protocol::frame_lines::split_lines;
+use crate::protocol::peer_address::PeerAddress;
+use crate::protocol::response::set_timeline_header;
+use crate::resources::gluster::event::gluster_message;
+
+/// Close code of a strict stream whose next frames are no longer retained. It is in the range for private use
+/// (RFC 6455 §7.4.2) and resembles the HTTP status 410.
+const CLOSE_GONE: u16 = 4410;
+
+/// The only version of the protocol (RFC 6455 §4.1).
+const VERSION: HeaderValue = HeaderValue::from_static("13");
+
+/// `GET /v1/events`.
+pub(crate) async fn events_websocket(
+    State(app): State<Arc<App>>,
+    RawQuery(query): RawQuery,
+    headers: HeaderMap,
+    caller: Caller,
+    peer: Option<Extension<PeerAddress>>,
+    upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
+) -> Response {
+    let upgrade = match upgrade {
+        Ok(upgrade) => upgrade,
+        Err(rejection) => return upgrade_required(&rejection),
+    };
+    let peer = peer.map(|Extension(peer)| peer);
+    let client = LimitedCaller::new(&caller.identity().accessor, peer.as_ref());
+    match open(app, query.as_deref(), &headers, upgrade, (caller, client)).await {
+        Ok(response) => response,
+        Err(error) => error.into_response(),
+    }
+}
+
+fn upgrade_required(rejection: &WebSocketUpgradeRejection) -> Response {
+    let message = match rejection {
+        WebSocketUpgradeRejection::InvalidWebSocketVersionHeader(_) => {
+            "the version of the WebSocket protocol is not supported: use 13, the version of RFC 6455"
+        }
+        _ => {
+            "this path needs a WebSocket upgrade over HTTP/1.1: use a WebSocket client, or GET /v1/event/stream"
+        }
+    };
+    let status = StatusCode::UPGRADE_REQUIRED;
+    let mut response = ApiError::new(status, "upgrade_required", message).into_response();
+    let headers = response.headers_mut();
+    // Required by RFC 9110 §15.5.22 and RFC 6455 §4.4.
+    headers.insert(header::UPGRADE, HeaderValue::from_static("websocket"));
+    headers.insert(header::SEC_WEBSOCKET_VERSION, VERSION);
+    response
+}
+
+async fn open(
+    app: Arc<App>,
+    query: Option<&str>,
+    headers: &HeaderMap,
+    mut upgrade: WebSocketUpgrade,
+    (caller, client): (Caller, LimitedCaller),
+) -> Result<Response, ApiError> {
+    let transport = Transport::WebSocket;
+    let request = StreamRequest::parse(&app, query, transport, None, &caller).await?;
+    let subprotocol = Subprotocol::choose(headers, request.format);
+    if let Some(subprotocol) = subprotocol {
+        upgrade.set_selected_protocol(HeaderValue::from_static(subprotocol.name));
+    }
+    let format = request.format.or(subprotocol.map(|chosen| chosen.format));
+    let format = format.unwrap_or(Format::Events);
+    request.check_format(format)?;
+    let confirming_headers = request.confirming_headers();
+    let source = source::open(&app, request.follow, client).await?;
+    let timeline = app.backend.timeline_id();
+    let config = &app.config.stream;
+    let upgrade = upgrade
+        .read_buffer_size(config.websocket_read_buffer)
+        .write_buffer_size(config.websocket_write_buffer)
+        .max_message_size(config.websocket_message_bytes)
+        .max_frame_size(config.websocket_message_bytes);
+    let open = GaugeGuard::new(&app.metrics, |metrics| &metrics.streams_websocket);
+    let mut response = upgrade.on_upgrade(move |socket| async move {
+        let mut stream = WebSocketStream {
+            app,
+            socket,
+            source,
+            format,
+            with_summaries: request.with_summaries,
+            heartbeat: request.heartbeat,
+            caller,
+        };
+        let end = stream.run().await;
+        stream.close(end).await;
+        drop(open);
+    });
+    set_timeline_header(response.headers_mut(), timeline);
+    response.headers_mut().extend(confirming_headers);
+    Ok(response)
+}
+
+/// The event stream of one WebSocket.
+struct WebSocketStream {
+    app: Arc<App>,
+    socket: WebSocket,
+    source: FrameSource,
+    format: Format,
+    /// Whether each event gets the field `Summary`.
+    with_summaries: bool,
+    heartbeat: Heartbeat,
+    caller: Caller,
+}
+
+/// Why the WebSocket ends.
+enum End {
+    Stream(StreamEnd),
+    Shutdown,
+    /// The client's token was revoked or has expired.
+    Revoked,
+    /// The client has sent a Close.
+    ClosedByClient,
+    /// The connection is lost.
+    Disconnected,
+    /// The client has sent something invalid.
+    ClientError {
+        code: u16,
+        reason: &'static str,
+    },
+}
+
+impl WebSocketStream {
+    async fn run(&mut self) -> End {
+        let mut heartbeat = self.heartbeat.timer();
+        let app = Arc::clone(&self.app);
+        let caller = self.caller.clone();
+        if self.send_heartbeat().await.is_err() {
+            return End::Disconnected;
+        }
+        loop {
+            tokio::select! {
+                biased;
+                () = app.shutdown.begun() => return End::Shutdown,
+                () = caller.identity().revoked.begun() => return End::Revoked,
+                _ = heartbeat.tick() => {
+                    // Available events go first, because the heartbeat reports the stream's progress.
+                    let next = poll_fn(|cx| Poll::Ready(self.source.poll_next(cx))).await;
+                    if let Poll::Ready(next) = next
+                        && let Some(end) = self.send_next(next).await
+                    {
+                        return end;
+                    }
+                    if self.send_heartbeat().await.is_err() {
+                        return End::Disconnected;
+                    }
+                }
+                // The library answers pings while it reads. Other messages are ignored.
+                received = self.socket.recv() => match received {
+                    Some(Ok(Message::Close(_))) => return End::ClosedByClient,
+                    Some(Ok(_)) => {}
+                    Some(Err(error)) => return end_of_error(error),
+                    None => return End::Disconnected,
+                },
+                next = poll_fn(|cx| self.source.poll_next(cx)) => {
+                    if let Some(end) = self.send_next(next).await {
+                        return end;
+                    }
+                }
+            }
+        }
+    }
+
+    /// Sends the next events. Returns why the WebSocket ends, if it does.
+    async fn send_next(&mut self, next: Result<FollowChunk, StreamEnd>) -> Option<End> {
+        let chunk = match next {
+            Ok(chunk) => chunk,
+            Err(end) => return Some(End::Stream(end)),
+        };
+        match self.send(chunk).await {
+            Ok(()) => None,
+            Err(SendError::Disconnected) => Some(End::Disconnected),
+            Err(SendError::Frame(source)) => {
+                error!(error = %source, "closing a stream: a frame is malformed");
+                Some(End::Stream(StreamEnd::Broken))
+            }
+        }
+    }
+
+    async fn send_heartbeat(&mut self) -> Result<(), axum::Error> {
+        let message = if self.heartbeat.with_progress {
+            Message::text(progress_line(self.source.considered()))
+        } else {
+            Message::Ping(Bytes::new())
+        };
+        self.socket.send(message).await
+    }
+
+    /// Sends all messages of a chunk, and flushes once.
+    async fn send(&mut self, chunk: FollowChunk) -> Result<(), SendError> {
+        match chunk {
+            FollowChunk::Marker(line) => {
+                self.feed(line.slice(..line.len().saturating_sub(1)))
+                    .await?
+            }
+            FollowChunk::Frames(lines) => {
+                self.feed_frames(lines, self.heartbeat.with_progress)
+                    .await?;
+            }
+            FollowChunk::State(lines) => self.feed_frames(lines, false).await?,
+        }
+        self.socket
+            .flush()
+            .await
+            .map_err(|_| SendError::Disconnected)
+    }
+
+    async fn feed_frames(&mut self, lines: Bytes, with_progress: bool) -> Result<(), SendError> {
+        let mut rest = lines;
+        while !rest.is_empty() {
+            let length = split_lines(&rest).next().map_or(0, <[u8]>::len);
+            let line = rest.split_to((length + 1).min(rest.len())).slice(..length);
+            match self.format {
+                Format::Frames if self.with_summaries => {
+                    let line = self.app.rules().with_summaries(&line);
+                    self.feed(line.map_err(SendError::Frame)?.into()).await?;
+                }
+                Format::Frames => self.feed(line).await?,
+                Format::Gluster => self.feed_gluster(&line, with_progress).await?,
+                Format::Events | Format::CloudEvents => self.feed_events(line).await?,
+            }
+        }
+        if self.format == Format::Gluster {
+            // If the format leaves out all events, nothing above has awaited. Other tasks get a turn.
+            yield_now().await;
+        }
+        Ok(())
+    }
+
+    /// Sends the GlusterFS messages of a frame, then its index, which these messages lack.
+    async fn feed_gluster(&mut self, line: &[u8], with_progress: bool) -> Result<(), SendError> {
+        let (index, messages) = {
+            let frame = FrameView::parse(line).map_err(SendError::Frame)?;
+            let messages: Vec<String> = frame.events().iter().filter_map(gluster_message).collect();
+            (frame.index(), messages)
+        };
+        let has_any = !messages.is_empty();
+        for message in messages {
+            self.feed(Bytes::from(message)).await?;
+        }
+        if has_any && with_progress {
+            self.feed(Bytes::from(progress_line(index))).await?;
+        }
+        Ok(())
+    }
+
+    async fn feed_events(&mut self, line: Bytes) -> Result<(), SendError> {
+        let messages: Vec<Bytes> = {
+            let frame = FrameView::parse(&line).map_err(SendError::Frame)?;
+            let events = frame.events().iter();
+            if self.format == Format::CloudEvents {
+                events
+                    .map(|event| Bytes::from(to_cloudevent(event)))
+                    .collect()
+            } else if self.with_summaries {
+                let rules = self.app.rules();
+                events
+                    .map(|event| Bytes::from(rules.event_with_summary(event)))
+                    .collect()
+            } else {
+                events
+                    .map(|event| line.slice_ref(event.raw().as_bytes()))
+                    .collect()
+            }
+        };
+        for message in messages {
+            self.feed(message).await?;
+        }
+        Ok(())
+    }
+
+    async fn feed(&mut self, message: Bytes) -> Result<(), SendError> {
+        let text = Utf8Bytes::try_from(message).map_err(|_| SendError::Disconnected)?;
+        self.socket
+            .feed(Message::Text(text))
+            .await
+            .map_err(|_| SendError::Disconnected)
+    }
+
+    /// Completes the closing handshake. Without the client's part, the connection is dropped after some time.
+    async fn close(mut self, end: End) {
+        let wait = self.app.config.stream.websocket_close_wait;
+        let is_client_error = matches!(end, End::ClientError { .. });
+        let (code, reason) = match end {
+            End::Disconnected => return,
+            End::ClosedByClient => {
+                // The library has prepared the answer, and sends it now.
+                let _ = timeout(wait, self.drain()).await;
+                return;
+            }
+            End::Shutdown | End::Stream(StreamEnd::Closed) => {
+                (close_code::AWAY, "the server is stopping: connect again")
+            }
+            End::Revoked => (
+                close_code::POLICY,
+                "the token was revoked, has expired, or has other permissions now",
+            ),
+            End::Stream(StreamEnd::Gone) => (CLOSE_GONE, "the next frames are no longer retained"),
+            End::Stream(StreamEnd::Broken) => (close_code::ERROR, "the history is unreadable"),
+            End::ClientError { code, reason } => (code, reason),
+        };
+        let frame = CloseFrame {
+            code,
+            reason: Utf8Bytes::from_static(reason),
+        };
+        let close = async {
+            if self.socket.send(Message::Close(Some(frame))).await.is_err() {
+                return;
+            }
+            if is_client_error {
+                // The library reads nothing more. Unread data would reset the connection, and the client might
+                // lose the Close, so this gives it time to read.
+                pending::<()>().await;
+            }
+            self.drain().await;
+        };
+        let _ = timeout(wait, close).await;
+    }
+
+    /// Reads until the connection is closed.
+    async fn drain(&mut self) {
+        while let Some(Ok(_)) = self.socket.recv().await {}
+    }
+}
+
+/// What a failed read means, with the close code of RFC 6455 §7.4.1 that fits.
+fn end_of_error(error: axum::Error) -> End {
+    let source = error.into_inner();
+    let (code, reason) = match source.downcast_ref() {
+        Some(WebSocketError::Capacity(_)) => {
+            (close_code::SIZE, "the client has sent a too large message")
+        }
+        Some(WebSocketError::Utf8(_)) => (
+            close_code::INVALID,
+            "the client has sent text that is not UTF-8",
+        ),
+        Some(WebSocketError::Protocol(ProtocolError::ResetWithoutClosingHandshake)) => {
+            return End::Disconnected;
+        }
+        Some(WebSocketError::Protocol(_)) => (
+            close_code::PROTOCOL,
+            "the client has violated the WebSocket protocol",
+        ),
+        _ => return End::Disconnected,
+    };
+    debug!(
+        error = &*source as &dyn std::error::Error,
+        code, "closing a WebSocket"
+    );
+    End::ClientError { code, reason }
+}
+
+enum SendError {
+    Disconnected,
+    Frame(FrameError),
+}

@@ -1,0 +1,258 @@
+//! `/v1/tokens`: bearer tokens with limited permissions.
+
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use axum::extract::{Path, Request, State};
+use axum::response::Response;
+use http::StatusCode;
+use ring::rand::{SecureRandom as _, SystemRandom};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tidings_access::{Creator, Grants, NewToken, TOKEN_PREFIX, TOKENS_MAX, Token, token_record};
+use tidings_event::Timestamp;
+use tidings_go_format::GoDuration;
+use tidings_timeline::StateView;
+use tracing::info;
+use ulid::Ulid;
+
+use crate::access::audit_log::AuditDetails;
+use crate::access::caller::{Caller, Identity};
+use crate::access::callers::identify;
+use crate::access::denial_check::depends_on_state;
+use crate::app::{App, ServerApp};
+use crate::error::ApiError;
+use crate::handling::freshness::read_latest_state;
+use crate::handling::propose::change_record;
+use crate::handling::request_body::read_body;
+use crate::protocol::query_parameters::QueryParameters;
+use crate::protocol::response::json_response;
+use crate::resources::policies::{check_policies, warn_if_unguarded};
+
+const NAME_BYTES_MAX: usize = 256;
+/// Policies of one token.
+const TOKEN_POLICIES_MAX: usize = 64;
+/// Largest token that a relay may ask about.
+const CHECKED_BYTES_MAX: usize = 16 << 10;
+/// Parameter of relays that require no token. A server that requires none either permits everything to their clients.
+pub(crate) const UNGUARDED_PARAMETER: &str = "unguarded";
+
+/// The body of `POST /v1/tokens`.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+struct TokenRequest {
+    #[serde(default)]
+    name: String,
+    policies: Vec<String>,
+    /// Duration after which the token expires, such as `720h`.
+    #[serde(default)]
+    ttl: Option<String>,
+}
+
+/// What a server tells a relay about the caller with a token.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct CheckedCaller {
+    pub(crate) accessor: String,
+    pub(crate) creator: Option<Creator>,
+    pub(crate) grants: Grants,
+    #[serde(default)]
+    expires: Option<Timestamp>,
+    #[serde(default)]
+    secret_version: u32,
+}
+
+impl From<&Identity> for CheckedCaller {
+    fn from(identity: &Identity) -> CheckedCaller {
+        CheckedCaller {
+            accessor: identity.accessor.clone(),
+            creator: identity.creator.clone(),
+            grants: Grants::clone(&identity.grants),
+            expires: identity.expires,
+            secret_version: identity.secret_version,
+        }
+    }
+}
+
+impl CheckedCaller {
+    pub(crate) fn into_identity(self) -> Identity {
+        Identity {
+            accessor: self.accessor,
+            creator: self.creator,
+            grants: Arc::new(self.grants),
+            expires: self.expires,
+            secret_version: self.secret_version,
+            ..Identity::default()
+        }
+    }
+}
+
+/// `GET /v1/tokens/self`: what the caller may do. Relays answer it too.
+pub(crate) async fn own(State(_): State<Arc<App>>, caller: Caller) -> Response {
+    let identity = caller.identity();
+    let creator = identity.creator.clone().unwrap_or_default();
+    json_response(&json!({
+        "Accessor": identity.accessor,
+        "Policies": creator.policies,
+        "Unlimited": identity.grants.is_unlimited(),
+    }))
+}
+
+/// `GET /v1/tokens`.
+pub(crate) async fn list(app: ServerApp) -> Result<Response, ApiError> {
+    let view = read_latest_state(&app).await?;
+    let now = Timestamp::from(SystemTime::now());
+    let tokens = view.records(TOKEN_PREFIX).filter_map(|(name, _)| {
+        let accessor = &name[TOKEN_PREFIX.len()..];
+        Some(describe(accessor, &Token::find(&view, accessor)?, now))
+    });
+    Ok(json_response(
+        &json!({ "Tokens": tokens.collect::<Value>() }),
+    ))
+}
+
+/// `GET /v1/tokens/{accessor}`.
+pub(crate) async fn get(
+    app: ServerApp,
+    Path(accessor): Path<String>,
+) -> Result<Response, ApiError> {
+    let view = read_latest_state(&app).await?;
+    let token = find(&view, &accessor)?;
+    let now = Timestamp::from(SystemTime::now());
+    Ok(json_response(&describe(&accessor, &token, now)))
+}
+
+/// `POST /v1/tokens`. Only this response has the secret.
+pub(crate) async fn create(app: ServerApp, request: Request) -> Result<Response, ApiError> {
+    let invalid = |message: String| ApiError::bad_request("token_invalid", message);
+    let body = read_body(&app, request.into_body(), app.config.publish.body_bytes).await?;
+    let request: TokenRequest =
+        serde_json::from_slice(&body).map_err(|error| invalid(error.to_string()))?;
+    if request.name.len() > NAME_BYTES_MAX || request.name.contains(char::is_control) {
+        return Err(invalid(format!(
+            "invalid Name: use at most {NAME_BYTES_MAX} bytes of printable text"
+        )));
+    }
+    if !(1..=TOKEN_POLICIES_MAX).contains(&request.policies.len()) {
+        return Err(invalid(format!(
+            "a token needs 1 to {TOKEN_POLICIES_MAX} policies: tidings policy list shows all"
+        )));
+    }
+    let view = read_latest_state(&app).await?;
+    check_policies(&view, &request.policies)?;
+    if view.record_kind(TOKEN_PREFIX).count >= TOKENS_MAX {
+        return Err(invalid(format!(
+            "there are {TOKENS_MAX} tokens, which is the maximum: revoke one first"
+        )));
+    }
+    let now = Timestamp::from(SystemTime::now());
+    let expires = request.ttl.map(|ttl| expiry(now, &ttl)).transpose()?;
+    let mut random = [0; 20];
+    let filled = SystemRandom::new().fill(&mut random);
+    filled.map_err(|_| ApiError::internal("the system provides no randomness"))?;
+    let id = Ulid::generate();
+    let created = NewToken::new(request.name, request.policies, now, expires, random, id);
+    let record = serde_json::to_vec(&created.token);
+    let record = record.map_err(|error| ApiError::internal(error.to_string()))?;
+    let name = token_record(&created.accessor);
+    change_record(&app, &name, Some(&record), "token_invalid").await?;
+    info!(accessor = created.accessor, "created a token");
+    let mut description = describe(&created.accessor, &created.token, now);
+    let audited = AuditDetails {
+        target: Some(created.accessor.clone()),
+        details: json!({
+            "Name": created.token.name,
+            "Policies": created.token.policies,
+            "Expires": created.token.expires,
+        }),
+    };
+    description["Secret"] = created.secret.as_str().into();
+    warn_if_unguarded(&app, &mut description);
+    let mut response = json_response(&description);
+    response.extensions_mut().insert(audited);
+    Ok(response)
+}
+
+/// `DELETE /v1/tokens/{accessor}`.
+pub(crate) async fn revoke(
+    app: ServerApp,
+    Path(accessor): Path<String>,
+) -> Result<Response, ApiError> {
+    let name = token_record(&accessor);
+    if !change_record(&app, &name, None, "token_invalid").await? {
+        return Err(no_token(&accessor));
+    }
+    info!(accessor, "revoked a token");
+    Ok(json_response(&json!({ "Done": true })))
+}
+
+/// `POST /v1/tokens/check`, for relays: the body is the token of a client. The response is `null` if it is invalid.
+pub(crate) async fn check(app: ServerApp, request: Request) -> Result<Response, ApiError> {
+    let query = QueryParameters::parse(request.uri().query());
+    if query.flag(UNGUARDED_PARAMETER) == Ok(true) && !app.authorizer.requires_token() {
+        let unlimited = CheckedCaller::from(&Identity::unlimited());
+        return Ok(json_response(&json!(unlimited)));
+    }
+    let relay = request.extensions().get().copied();
+    let presented = read_body(&app, request.into_body(), CHECKED_BYTES_MAX).await?;
+    let version = app.state().records_version();
+    let mut identity = identify(&app, &*app.timeline, &presented).await;
+    if identity.as_ref().is_err_and(ApiError::is_denial)
+        && depends_on_state(&presented)
+        && (app.denial_check.is_outdated(&*app.timeline, version)).await?
+    {
+        identity = identify(&app, &*app.timeline, &presented).await;
+    }
+    match identity.inspect_err(|error| app.refusal_log.record(relay, "", error)) {
+        Ok(identity) => Ok(json_response(&json!(CheckedCaller::from(&*identity)))),
+        Err(error) if error.is_denial() => Ok(json_response(&Value::Null)),
+        Err(error) => Err(error),
+    }
+}
+
+fn expiry(now: Timestamp, ttl: &str) -> Result<Timestamp, ApiError> {
+    let micros = ttl.parse::<GoDuration>().ok();
+    let micros = micros.and_then(|ttl| i64::try_from(ttl.0.as_micros()).ok());
+    let expires = micros
+        .filter(|micros| *micros > 0)
+        .and_then(|micros| now.as_unix_micros().checked_add(micros));
+    expires.map(Timestamp::from_unix_micros).ok_or_else(|| {
+        ApiError::bad_request(
+            "ttl_invalid",
+            "Ttl is not a duration: use, for example, 720h for 30 days",
+        )
+    })
+}
+
+fn find(view: &StateView, accessor: &str) -> Result<Token, ApiError> {
+    Token::find(view, accessor).ok_or_else(|| no_token(accessor))
+}
+
+fn no_token(accessor: &str) -> ApiError {
+    // Any other text may be a secret, given by mistake.
+    if accessor.parse::<Ulid>().is_err() {
+        return ApiError::new(
+            StatusCode::NOT_FOUND,
+            "no_token",
+            "this is not an accessor ID, which has 26 characters and is no secret: tidings token list shows all",
+        );
+    }
+    ApiError::new(
+        StatusCode::NOT_FOUND,
+        "no_token",
+        format!(
+            "there is no token with the accessor ID {accessor:?}: tidings token list shows all"
+        ),
+    )
+}
+
+fn describe(accessor: &str, token: &Token, now: Timestamp) -> Value {
+    json!({
+        "Accessor": accessor,
+        "Name": token.name,
+        "Policies": token.policies,
+        "Created": token.created,
+        "Expires": token.expires,
+        "Expired": token.has_expired(now),
+    })
+}

@@ -1,0 +1,205 @@
+//! `PUT /v1/event/fire/{name}` and `GET /v1/event/list`: user events of the Serf pool, compatible with Consul.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::extract::{Path, RawQuery, State};
+use axum::response::Response;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use bytes::Bytes;
+use http::{HeaderValue, StatusCode};
+use serde::Serialize;
+use tidings_access::Permission;
+use tidings_timeline::CommandGroup;
+use tokio::time::{Instant, sleep_until, timeout};
+use tracing::warn;
+
+use crate::access::caller::Caller;
+use crate::app::App;
+use crate::backend::pool::{FireFailure, Pool, PoolEvent, RecordEvent};
+use crate::backend::timeline::CommandResult;
+use crate::error::ApiError;
+use crate::handling::blocking_query::BlockingQuery;
+use crate::handling::request_body::read_body;
+use crate::metrics::GaugeGuard;
+use crate::protocol::query_parameters::QueryParameters;
+use crate::protocol::response::{json_text_response, set_no_store};
+
+const INDEX_HEADER: &str = "x-consul-index";
+
+/// Parameters of Consul that select recipients. Serf events always reach all members.
+const UNSUPPORTED_FILTERS: [&str; 4] = ["node", "service", "tag", "dc"];
+
+/// Index of an empty list. Not 0, because a query with index 0 does not wait.
+const EMPTY_LIST_INDEX: u64 = 1;
+
+/// How long a user event waits for the timeline before it is sent to the pool.
+const RECORD_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// Whether the caller may do this with user events of a name. The timeline records them in no namespace.
+fn may(caller: &Caller, permission: Permission, name: &str) -> bool {
+    caller.grants().permits(permission, "", "UserEvent", name)
+}
+
+/// A user event in Consul's format. The filters are always empty.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct ConsulEvent<'a> {
+    #[serde(rename = "ID")]
+    id: &'a str,
+    name: &'a str,
+    payload: Option<String>,
+    node_filter: &'static str,
+    service_filter: &'static str,
+    tag_filter: &'static str,
+    version: u32,
+    #[serde(rename = "LTime")]
+    ltime: u64,
+}
+
+impl<'a> From<&'a PoolEvent> for ConsulEvent<'a> {
+    fn from(event: &'a PoolEvent) -> ConsulEvent<'a> {
+        ConsulEvent {
+            id: &event.id,
+            name: &event.name,
+            payload: (!event.payload.is_empty()).then(|| BASE64.encode(&event.payload)),
+            node_filter: "",
+            service_filter: "",
+            tag_filter: "",
+            version: 1,
+            ltime: event.ltime,
+        }
+    }
+}
+
+/// `PUT /v1/event/fire/{name}`: the body is the payload.
+pub(crate) async fn fire(
+    State(app): State<Arc<App>>,
+    caller: Caller,
+    Path(name): Path<String>,
+    RawQuery(query): RawQuery,
+    body: Body,
+) -> Result<Response, ApiError> {
+    if !may(&caller, Permission::Publish, &name) {
+        return Err(ApiError::permission_denied());
+    }
+    let pool = require_pool(&app)?;
+    let query = QueryParameters::parse(query.as_deref());
+    if let Some(filter) = UNSUPPORTED_FILTERS
+        .iter()
+        .find(|filter| query.get(filter).is_some())
+    {
+        return Err(ApiError::bad_request(
+            "filter_unsupported",
+            format!(
+                "{filter} is not supported, because an event reaches all members of the pool: remove it, and filter in the event handlers"
+            ),
+        ));
+    }
+    let payload = read_body(&app, body, app.config.publish.body_bytes).await?;
+    let payload = Bytes::copy_from_slice(&payload);
+    let record = caller.is_revocable().then(|| record_as(&app, &caller));
+    let event = pool.fire(name, payload, record).await.map_err(|failure| {
+        let (status, code) = match failure {
+            FireFailure::TooLarge(_) => (StatusCode::PAYLOAD_TOO_LARGE, "event_too_large"),
+            FireFailure::Left => (StatusCode::SERVICE_UNAVAILABLE, "pool_left"),
+        };
+        ApiError::new(status, code, failure.to_string())
+    })?;
+    respond(&ConsulEvent::from(&event))
+}
+
+/// Records a user event with the caller as its publisher, which Serf's messages cannot carry. If that fails, the servers
+/// record the event without one when they receive it. It has the same ID, so the timeline accepts it once.
+fn record_as(app: &Arc<App>, caller: &Caller) -> RecordEvent {
+    let (mut stamper, app) = (app.stamper_for(caller), Arc::clone(app));
+    Box::new(move |event| {
+        Box::pin(async move {
+            let mut group = CommandGroup::new();
+            let recording = async {
+                (group.publish(&[event], &mut stamper, &app.config.limits)).ok()?;
+                let submitted = app.backend.submit(group.complete()).await.ok()?;
+                let result = submitted.await.ok()?.pop()?;
+                matches!(result, CommandResult::Applied(_)).then_some(())
+            };
+            if timeout(RECORD_WAIT_MAX, recording).await != Ok(Some(())) {
+                warn!(
+                    publisher = stamper.publisher(),
+                    "the timeline has not accepted a user event in time, so it may record the event without its publisher"
+                );
+            }
+        })
+    })
+}
+
+/// `GET /v1/event/list`: the latest events that this agent has received.
+pub(crate) async fn list(
+    State(app): State<Arc<App>>,
+    caller: Caller,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    let pool = require_pool(&app)?;
+    let query = QueryParameters::parse(query.as_deref());
+    let name = query.get("name");
+    // Also if there is no event to check.
+    caller.will_apply();
+    let blocking = BlockingQuery::parse(&app, &query)?;
+    let deadline = Instant::now() + blocking.wait_time();
+    let mut event_count = pool.event_count();
+    let _waiting = GaugeGuard::new(&app.metrics, |metrics| &metrics.blocking_queries);
+    let (events, index) = loop {
+        // Before reading the events, so that a later event wakes this query.
+        event_count.mark_unchanged();
+        let mut events = pool.events();
+        events.retain(|event| {
+            name.is_none_or(|name| event.name == name)
+                && may(&caller, Permission::Read, &event.name)
+        });
+        let index = events.last().map_or(EMPTY_LIST_INDEX, index_of);
+        // The index identifies the newest event and is not ordered, so any other value means a change.
+        if index != blocking.index().get() {
+            break (events, index);
+        }
+        tokio::select! {
+            changed = event_count.changed() => if changed.is_err() {
+                break (events, index);
+            },
+            () = sleep_until(deadline) => break (events, index),
+            () = app.shutdown.begun() => break (events, index),
+        }
+    };
+    let events: Vec<ConsulEvent<'_>> = events.iter().map(ConsulEvent::from).collect();
+    let mut response = respond(&events)?;
+    let headers = response.headers_mut();
+    headers.insert(INDEX_HEADER, HeaderValue::from(index));
+    set_no_store(headers);
+    Ok(response)
+}
+
+/// The first half of the event's UUID, as in Consul.
+fn index_of(event: &PoolEvent) -> u64 {
+    let digits: String = event.id.chars().filter(|c| *c != '-').take(16).collect();
+    u64::from_str_radix(&digits, 16)
+        .unwrap_or_default()
+        .max(EMPTY_LIST_INDEX + 1)
+}
+
+/// The agent's pool, or an error if it belongs to none.
+pub(crate) fn require_pool(app: &App) -> Result<&Arc<dyn Pool>, ApiError> {
+    app.pool.as_ref().ok_or_else(|| {
+        ApiError::new(
+            StatusCode::NOT_IMPLEMENTED,
+            "no_pool",
+            "this agent does not belong to a pool: set serf.bind (flag --gossip) to an address, or ask another agent",
+        )
+    })
+}
+
+fn respond(value: &impl Serialize) -> Result<Response, ApiError> {
+    let mut body = serde_json::to_vec(value)
+        .map_err(|error| ApiError::internal(format!("cannot serialize an event: {error}")))?;
+    body.push(b'\n');
+    Ok(json_text_response(body))
+}

@@ -1,0 +1,615 @@
+//! `/v1/webhooks` and `/v1/deliveries`: webhooks, their last attempts, dead letters and delivery status.
+
+pub(crate) mod metrics;
+
+use std::time::{Duration, SystemTime};
+
+use axum::extract::{Path, RawQuery, Request};
+use axum::response::Response;
+use http::StatusCode;
+use serde_json::{Value, json};
+use tidings_access::{Creator, Level, Right, Token};
+use tidings_delivery::{
+    Attempt, DeadLetter, ReceiverResponse, RegisterError, RegisteredWebhook, Webhook,
+    WebhookChange, WebhookTest, WebhookTestResult, commands_to_register, commands_to_remove,
+    commands_to_resend, commands_to_resolve_dead_letters, is_server_down,
+};
+use tidings_event::Timestamp;
+use tidings_timeline::{CommandGroup, Outcome, Rejection, StateView};
+use tokio::time::{Instant, sleep};
+use tracing::info;
+use ulid::Ulid;
+
+use crate::access::caller::Caller;
+use crate::app::ServerApp;
+use crate::backend::timeline::CommandResult;
+use crate::error::ApiError;
+use crate::handling::freshness::{read_latest_state, read_state};
+use crate::handling::item_list::ItemList;
+use crate::handling::propose::propose;
+use crate::handling::request_body::read_body;
+use crate::protocol::query_parameters::QueryParameters;
+use crate::protocol::response::json_response;
+
+/// Attempts to write a change that conflicts with another one. The webhook's progress, which a change may
+/// depend on, is recorded every second.
+const ATTEMPTS_MAX: usize = 10;
+/// Extra time for a test result, beyond the webhook's own timeout.
+const TEST_EXTRA: Duration = Duration::from_secs(5);
+/// How long a test waits for a server that was down at the last check: it may be back.
+const TEST_DOWN_WAIT_MAX: Duration = Duration::from_secs(1);
+const TEST_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// `GET /v1/webhooks`.
+pub(crate) async fn list(
+    app: ServerApp,
+    caller: Caller,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    let list = ItemList {
+        property: "Webhooks",
+        others: Vec::new(),
+        find: Box::new(move |view, first| {
+            let webhook = first_visible(view, &caller, first)?;
+            let description = webhook.describe(view.index);
+            Some((webhook.webhook.name, description))
+        }),
+    };
+    list.respond(app, query.as_deref()).await
+}
+
+/// `GET /v1/webhooks/{name}`.
+pub(crate) async fn get(
+    app: ServerApp,
+    caller: Caller,
+    Path(name): Path<String>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    let view = read_state(&app, query.as_deref()).await?;
+    Ok(json_response(
+        &find(&view, &caller, name)?.describe(view.index),
+    ))
+}
+
+/// `PUT /v1/webhooks/{name}`.
+pub(crate) async fn put(
+    app: ServerApp,
+    caller: Caller,
+    Path(name): Path<String>,
+    RawQuery(query): RawQuery,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let query = QueryParameters::parse(query.as_deref());
+    let mut new_only = match query.first("new") {
+        None | Some("false") => false,
+        Some("" | "true") => true,
+        Some(_) => {
+            return Err(ApiError::bad_request(
+                "new_invalid",
+                "new is neither true nor false: true adds a webhook, but does not change an existing one",
+            ));
+        }
+    };
+    let body = read_body(&app, request.into_body(), app.config.publish.body_bytes).await?;
+    let mut change: WebhookChange = serde_json::from_slice(&body)
+        .map_err(|error| ApiError::bad_request("webhook_invalid", error.to_string()))?;
+    for _ in 0..ATTEMPTS_MAX {
+        let view = read_latest_state(&app).await?;
+        let before = existing(&view, &caller, &name)?;
+        change.new_owner = new_owner(&view, &caller, change.owner.as_deref(), before.as_ref())?;
+        // A URL was given, which takes longer to find.
+        let name = before.map_or_else(|| name.clone(), |before| before.webhook.name);
+        let group = commands_to_register(
+            &view,
+            &name,
+            change.clone(),
+            new_only,
+            Timestamp::from(SystemTime::now()),
+        )?;
+        let results = propose(&app, group).await?;
+        if all_done(&results)? {
+            let view = read_latest_state(&app).await?;
+            let changed = find(&view, &caller, name)?;
+            info!(webhook = changed.webhook.name, "added or changed a webhook");
+            let mut description = changed.describe(view.index);
+            let rejection = app.config.delivery.rejection_reason(&changed.webhook).await;
+            let warnings = rejection.into_iter().chain(changed.warning());
+            let warnings: Vec<String> = warnings.collect();
+            if !warnings.is_empty() {
+                description["Warning"] = warnings.join("; ").into();
+            }
+            return Ok(json_response(&description));
+        }
+        // If the webhook itself was added, the next attempt only has to change its progress.
+        new_only &= results.first() != Some(&CommandResult::Applied(Outcome::Done));
+    }
+    Err(keeps_changing())
+}
+
+/// The owner of a webhook after a change, as [`WebhookChange::new_owner`]; `None` if it stays the same.
+fn new_owner(
+    view: &StateView,
+    caller: &Caller,
+    requested: Option<&str>,
+    before: Option<&RegisteredWebhook>,
+) -> Result<Option<(String, Option<Creator>)>, ApiError> {
+    let identity = caller.identity();
+    let own = || Some((identity.accessor.clone(), identity.creator.clone()));
+    match (requested, before) {
+        (Some(accessor), _) if accessor != "self" && accessor != identity.accessor => {
+            token_as_owner(view, caller, accessor).map(Some)
+        }
+        // An administrator's change must not send all events to a team's receiver.
+        (None, Some(before)) if identity.grants.is_unlimited() => {
+            let owner = &before.owner;
+            let takes_over = owner.problem.is_some() && owner.reads_everything();
+            Ok(takes_over.then(own).flatten())
+        }
+        // A team's change must not give it events that only the previous owner may see.
+        _ => Ok(own()),
+    }
+}
+
+fn token_as_owner(
+    view: &StateView,
+    caller: &Caller,
+    accessor: &str,
+) -> Result<(String, Option<Creator>), ApiError> {
+    if !caller.has_right(Right::Access, Level::Write) {
+        return Err(ApiError::bad_request(
+            "webhook_invalid",
+            "only those who manage access may name another Owner than \"self\": change the webhook with the new owner's token",
+        ));
+    }
+    // The error does not repeat the text, which could be the token's secret.
+    let token = Token::find(view, accessor).ok_or_else(|| {
+        ApiError::bad_request(
+            "webhook_invalid",
+            "Owner is neither \"self\" nor the accessor ID of a token: GET /v1/tokens lists them",
+        )
+    })?;
+    let creator = Creator {
+        accessor: accessor.to_owned(),
+        policies: token.policies,
+    };
+    Ok((accessor.to_owned(), Some(creator)))
+}
+
+/// `DELETE /v1/webhooks/{name}`.
+pub(crate) async fn delete(
+    app: ServerApp,
+    caller: Caller,
+    Path(name): Path<String>,
+) -> Result<Response, ApiError> {
+    for _ in 0..ATTEMPTS_MAX {
+        let view = read_latest_state(&app).await?;
+        // A given URL can contain a password, which must not appear in the log.
+        let name = find(&view, &caller, name.clone())?.webhook.name;
+        let group = commands_to_remove(&view, &name)?;
+        let results = propose(&app, group).await?;
+        // The first command removes the webhook; its progress is removed with it.
+        if all_done(&results[..1.min(results.len())])? {
+            info!(webhook = name, "removed a webhook");
+            return Ok(json_response(&json!({ "Done": true })));
+        }
+    }
+    Err(keeps_changing())
+}
+
+/// `GET /v1/deliveries`.
+pub(crate) async fn deliveries(
+    app: ServerApp,
+    caller: Caller,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    let list = ItemList {
+        property: "Deliveries",
+        others: Vec::new(),
+        find: Box::new(move |view, first| {
+            let webhook = first_visible(view, &caller, first)?;
+            let now = Timestamp::from(SystemTime::now());
+            let status = webhook.delivery_status(view.index, now);
+            Some((webhook.webhook.name, status))
+        }),
+    };
+    list.respond(app, query.as_deref()).await
+}
+
+/// `GET /v1/webhooks/{name}/attempts`.
+pub(crate) async fn attempts(
+    app: ServerApp,
+    caller: Caller,
+    Path(name): Path<String>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    let view = read_state(&app, query.as_deref()).await?;
+    let query = QueryParameters::parse(query.as_deref());
+    let only_failed = match query.first("failed") {
+        None | Some("false") => false,
+        Some("" | "true") => true,
+        Some(_) => {
+            return Err(ApiError::bad_request(
+                "failed_invalid",
+                "failed is neither true nor false: true lists only the attempts that failed",
+            ));
+        }
+    };
+    let log = find(&view, &caller, name)?.attempts(&view);
+    let attempts = log.newest_first().into_iter();
+    let attempts = attempts.filter(|attempt| !only_failed || attempt.error.is_some());
+    let attempts: Vec<Value> = attempts
+        .map(|attempt| describe_attempt(attempt, &view))
+        .collect();
+    Ok(json_response(&json!({ "Attempts": attempts })))
+}
+
+/// `GET /v1/webhooks/{name}/attempts/{id}`.
+pub(crate) async fn attempt(
+    app: ServerApp,
+    caller: Caller,
+    Path((name, id)): Path<(String, String)>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    let view = read_state(&app, query.as_deref()).await?;
+    let (log, id) = (
+        find(&view, &caller, name)?.attempts(&view),
+        attempt_id(&id)?,
+    );
+    let attempt = log.get(id).ok_or(RegisterError::NoAttempt { id })?;
+    Ok(json_response(&describe_attempt(attempt, &view)))
+}
+
+/// `POST /v1/webhooks/{name}/attempts/{id}/resend`.
+pub(crate) async fn resend_attempt(
+    app: ServerApp,
+    caller: Caller,
+    Path((name, id)): Path<(String, String)>,
+) -> Result<Response, ApiError> {
+    let id = attempt_id(&id)?;
+    for _ in 0..ATTEMPTS_MAX {
+        let view = read_latest_state(&app).await?;
+        let now = Timestamp::from(SystemTime::now());
+        let name = find(&view, &caller, name.clone())?.webhook.name;
+        let (group, events) = commands_to_resend(&view, &name, id, now)?;
+        if all_done(&propose(&app, group).await?)? {
+            info!(webhook = name, attempt = id, events, "sending events again");
+            return Ok(json_response(&json!({ "Events": events })));
+        }
+    }
+    Err(keeps_changing())
+}
+
+fn attempt_id(text: &str) -> Result<u64, ApiError> {
+    text.parse().map_err(|_| {
+        ApiError::bad_request(
+            "id_invalid",
+            "the ID is not a number: use the Id of an attempt from GET /v1/webhooks/NAME/attempts",
+        )
+    })
+}
+
+fn describe_attempt(attempt: &Attempt, view: &StateView) -> Value {
+    json!({
+        "Id": attempt.id,
+        "Time": attempt.time,
+        "Server": attempt.server,
+        "Ok": attempt.error.is_none(),
+        "Attempt": attempt.attempt,
+        "Index": attempt.first.index,
+        "Events": attempt.events,
+        "EventId": attempt.event_id,
+        "Topic": attempt.topic,
+        "Key": attempt.key,
+        "Status": attempt.status,
+        "Ms": attempt.ms,
+        "Error": attempt.error,
+        "Response": attempt.response.body,
+        "Location": attempt.response.location,
+        "RetryAt": attempt.retry_at,
+        "Resent": attempt.is_resent,
+        "Kept": attempt.first.index >= view.oldest,
+    })
+}
+
+/// `GET /v1/webhooks/{name}/dead`.
+pub(crate) async fn dead_letters(
+    app: ServerApp,
+    caller: Caller,
+    Path(name): Path<String>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    let view = read_state(&app, query.as_deref()).await?;
+    let mut dead = find(&view, &caller, name)?.dead_letters(&view);
+    dead.drop_expired(view.oldest);
+    let describe = |letter: &DeadLetter| {
+        json!({
+            "Id": letter.id,
+            "First": letter.first.index,
+            "Last": letter.last.index,
+            "Events": letter.events,
+            "Since": letter.since,
+            "Until": letter.until,
+            "Reason": letter.reason,
+            "Kept": letter.is_complete(view.oldest),
+        })
+    };
+    let letters: Vec<Value> = dead.letters().iter().map(describe).collect();
+    Ok(json_response(
+        &json!({ "DeadLetters": letters, "Lost": dead.lost }),
+    ))
+}
+
+/// `POST /v1/webhooks/{name}/dead/retry`.
+pub(crate) async fn retry_dead_letters(
+    app: ServerApp,
+    caller: Caller,
+    Path(name): Path<String>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    resolve_dead_letters(&app, &caller, name, query, true).await
+}
+
+/// `DELETE /v1/webhooks/{name}/dead`.
+pub(crate) async fn drop_dead_letters(
+    app: ServerApp,
+    caller: Caller,
+    Path(name): Path<String>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    resolve_dead_letters(&app, &caller, name, query, false).await
+}
+
+async fn resolve_dead_letters(
+    app: &ServerApp,
+    caller: &Caller,
+    name: String,
+    query: Option<String>,
+    send_again: bool,
+) -> Result<Response, ApiError> {
+    let query = QueryParameters::parse(query.as_deref());
+    let id = query.first("id").map(str::parse).transpose();
+    let id = id.map_err(|_| {
+        ApiError::bad_request(
+            "id_invalid",
+            "id is not a number: use the Id of a dead letter from GET /v1/webhooks/NAME/dead",
+        )
+    })?;
+    for _ in 0..ATTEMPTS_MAX {
+        let view = read_latest_state(app).await?;
+        let name = find(&view, caller, name.clone())?.webhook.name;
+        let (group, events) = commands_to_resolve_dead_letters(
+            &view,
+            &name,
+            id,
+            send_again,
+            Timestamp::from(SystemTime::now()),
+        )?;
+        if group.is_empty() || all_done(&propose(app, group).await?)? {
+            info!(
+                webhook = name,
+                events, send_again, "removed dead letters from the list"
+            );
+            return Ok(json_response(&json!({ "Events": events })));
+        }
+    }
+    Err(keeps_changing())
+}
+
+/// `POST /v1/webhooks/{name}/test`.
+pub(crate) async fn test(
+    app: ServerApp,
+    caller: Caller,
+    Path(name): Path<String>,
+    RawQuery(query): RawQuery,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let query = QueryParameters::parse(query.as_deref());
+    let everywhere = match query.first("everywhere") {
+        None | Some("false") => false,
+        Some("" | "true") => true,
+        Some(_) => {
+            return Err(ApiError::bad_request(
+                "everywhere_invalid",
+                "everywhere is neither true nor false: true tests the webhook from all servers",
+            ));
+        }
+    };
+    let body = read_body(&app, request.into_body(), app.config.publish.body_bytes).await?;
+    let view = read_state(&app, None).await?;
+    let webhook = webhook_to_test(&view, &caller, name, &body)?;
+    let this_server = app.config.node_name.clone();
+    let test = WebhookTest {
+        webhook: webhook.clone(),
+        server: (!everywhere).then(|| this_server.clone()),
+        since: Timestamp::from(SystemTime::now()),
+    };
+    let tester = |name, is_down| match is_down {
+        true => Tester {
+            name,
+            wait_max: TEST_DOWN_WAIT_MAX,
+            timeout_error: "this server is down",
+        },
+        false => Tester {
+            name,
+            wait_max: webhook.pace.timeout() + TEST_EXTRA,
+            timeout_error: "this server did not report a result in time",
+        },
+    };
+    let testers = match everywhere {
+        true => (app.timeline.servers().await.into_iter())
+            .map(|server| tester(server.name, is_server_down(&view, server.id)))
+            .collect(),
+        false => vec![tester(this_server.clone(), false)],
+    };
+    let results = run_test(&app, &test, &testers).await?;
+    let first = results
+        .iter()
+        .find(|result| result.node == this_server)
+        .or(results.first());
+    Ok(json_response(&json!({
+        "Node": first.map(|first| &first.node),
+        "Ok": results.iter().all(|result| result.ok),
+        "Status": first.and_then(|first| first.status),
+        "Error": results.iter().find_map(|result| result.error.as_ref()),
+        "Servers": results,
+    })))
+}
+
+/// The registered webhook, or, if the request has a body, the webhook as it would be after that change.
+/// In that case it need not be registered yet.
+fn webhook_to_test(
+    view: &StateView,
+    caller: &Caller,
+    name: String,
+    body: &[u8],
+) -> Result<Webhook, ApiError> {
+    if body.is_empty() {
+        return Ok(find(view, caller, name)?.webhook);
+    }
+    let invalid = |message: String| ApiError::bad_request("webhook_invalid", message);
+    let change: WebhookChange =
+        serde_json::from_slice(body).map_err(|error| invalid(error.to_string()))?;
+    let registered = existing(view, caller, &name)?.map(|it| it.webhook);
+    let changed = change.apply(&name, registered.as_ref());
+    changed.map_err(|error| invalid(error.to_string()))
+}
+
+/// A server that tests a webhook.
+struct Tester {
+    name: String,
+    wait_max: Duration,
+    /// The test's error if the server reports no result within `wait_max`.
+    timeout_error: &'static str,
+}
+
+/// Requests a test from the servers and waits for their results.
+async fn run_test(
+    app: &ServerApp,
+    test: &WebhookTest,
+    testers: &[Tester],
+) -> Result<Vec<WebhookTestResult>, ApiError> {
+    let id = Ulid::generate().to_string();
+    let group: CommandGroup = test.commands(&id).map_err(RegisterError::from)?;
+    propose(app, group).await?;
+    let begin = Instant::now();
+    let mut results = loop {
+        let results = WebhookTest::results(&app.state(), &id);
+        let waited = begin.elapsed();
+        let is_finished = |tester: &Tester| {
+            waited >= tester.wait_max || results.iter().any(|result| result.node == tester.name)
+        };
+        if testers.iter().all(is_finished) {
+            break results;
+        }
+        sleep(TEST_POLL_INTERVAL).await;
+    };
+    // If this fails, the servers remove the test's records later.
+    let _ = propose(app, WebhookTest::commands_to_remove(&app.state(), &id)).await;
+    for tester in testers {
+        if !results.iter().any(|result| result.node == tester.name) {
+            results.push(WebhookTestResult {
+                node: tester.name.clone(),
+                ok: false,
+                status: None,
+                error: Some(tester.timeout_error.to_owned()),
+                ms: 0,
+                response: ReceiverResponse::default(),
+            });
+        }
+    }
+    Ok(results)
+}
+
+/// Whether the caller may see and change the webhook: teams that share a server do not see each other's. Callers with
+/// the right to read access rules see all.
+fn is_visible(caller: &Caller, webhook: &Webhook) -> bool {
+    caller.has_right(Right::Access, Level::Read) || caller.is_in_team_of(webhook.creator.as_ref())
+}
+
+/// The first webhook that the caller may see, from this name on.
+fn first_visible(view: &StateView, caller: &Caller, first: &str) -> Option<RegisteredWebhook> {
+    let found = RegisteredWebhook::first_where(view, first, |webhook| is_visible(caller, webhook))?;
+    Some(shown_to(caller, found))
+}
+
+/// Hides the parts of URLs that can be secrets from callers that may not change webhooks.
+fn shown_to(caller: &Caller, webhook: RegisteredWebhook) -> RegisteredWebhook {
+    match caller.has_right(Right::Webhooks, Level::Write) {
+        true => webhook,
+        false => webhook.for_readers(),
+    }
+}
+
+fn find(view: &StateView, caller: &Caller, name: String) -> Result<RegisteredWebhook, ApiError> {
+    let found = RegisteredWebhook::find_where(view, &name, |webhook| is_visible(caller, webhook));
+    let found = found.ok_or(RegisterError::Unknown { name })?;
+    Ok(shown_to(caller, found))
+}
+
+/// The webhook to change, or `None` if the name is free.
+fn existing(
+    view: &StateView,
+    caller: &Caller,
+    name: &str,
+) -> Result<Option<RegisteredWebhook>, ApiError> {
+    let found = RegisteredWebhook::find_where(view, name, |webhook| is_visible(caller, webhook));
+    if found.is_none() && !name.contains("://") && RegisteredWebhook::find(view, name).is_some() {
+        return Err(ApiError::new(
+            StatusCode::CONFLICT,
+            "webhook_exists",
+            format!("the name {name:?} is taken: choose another one"),
+        ));
+    }
+    Ok(found)
+}
+
+/// Whether all commands were applied; false if another change came first, so that the caller retries.
+fn all_done(results: &[CommandResult]) -> Result<bool, ApiError> {
+    let mut all_done = true;
+    for result in results {
+        match result {
+            CommandResult::Applied(Outcome::Done) => {}
+            CommandResult::Applied(Outcome::Rejected(rejection)) => match **rejection {
+                Rejection::CasMismatch { .. } | Rejection::NoEntry => all_done = false,
+                ref rejection => return Err(ApiError::from(rejection.clone())),
+            },
+            other => {
+                return Err(ApiError::internal(format!(
+                    "unexpected result {other:?} of a change to a webhook"
+                )));
+            }
+        }
+    }
+    Ok(all_done)
+}
+
+fn keeps_changing() -> ApiError {
+    ApiError::new(
+        StatusCode::CONFLICT,
+        "webhook_changing",
+        "other clients keep changing this webhook: check it and try again",
+    )
+}
+
+impl From<RegisterError> for ApiError {
+    fn from(error: RegisterError) -> ApiError {
+        let (status, code) = match error {
+            RegisterError::Webhook(_)
+            | RegisterError::OwnerLacksAccess { .. }
+            | RegisterError::FormatNeedsUpgrade => (StatusCode::BAD_REQUEST, "webhook_invalid"),
+            RegisterError::Unknown { .. } => (StatusCode::NOT_FOUND, "no_webhook"),
+            RegisterError::NoLetter { .. } => (StatusCode::NOT_FOUND, "no_dead_letter"),
+            RegisterError::NoAttempt { .. } => (StatusCode::NOT_FOUND, "no_attempt"),
+            RegisterError::EventsGone { .. } => (StatusCode::GONE, "index_gone"),
+            RegisterError::TooManyResends => (StatusCode::CONFLICT, "too_many_resends"),
+            RegisterError::Exists { .. } => (StatusCode::CONFLICT, "webhook_exists"),
+            RegisterError::TooMany => (StatusCode::INSUFFICIENT_STORAGE, "too_many_webhooks"),
+            RegisterError::Record(_) => (StatusCode::PAYLOAD_TOO_LARGE, "webhook_too_large"),
+        };
+        let response = ApiError::new(status, code, error.to_string());
+        match error {
+            RegisterError::EventsGone { oldest, .. } => response.with("Oldest", oldest.get()),
+            _ => response,
+        }
+    }
+}

@@ -1,0 +1,533 @@
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::{MatchedPath, Request, State};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
+use http::request::Parts;
+use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
+use percent_encoding::percent_decode_str;
+use tidings_access::{Grants, Level, Right, Token};
+use tokio::time::sleep;
+use tracing::debug;
+
+use crate::access::app_token::{AppRejection, AppToken};
+use crate::access::audit_log::{Act, AuditDetails};
+use crate::access::authorizer::{Action, Denied, Requirement, presented_token};
+use crate::access::caller::{Caller, Identity};
+use crate::access::callers::identify;
+use crate::access::denial_check::{check_has_state, depends_on_state};
+use crate::access::jwt_callers::explain_refusal;
+use crate::access::limits_by_address::{Caller as LimitedCaller, LimitsByAddress};
+use crate::app::App;
+use crate::backend::Backend;
+use crate::backend::upstream::Upstream;
+use crate::error::ApiError;
+use crate::handling::forward::{forward, forward_streaming};
+use crate::handling::request_body::with_decoded_body;
+use crate::protocol::cors;
+use crate::protocol::peer_address::PeerAddress;
+use crate::resources::applications;
+use crate::resources::stream::{self, DisguisedStatus};
+use crate::server::revocation::until_revoked;
+use crate::server::routes::{NOMAD_STREAM_PATH, Route, SNAPSHOT_PATH, needs_server, table};
+
+/// Creates the router: every request passes the [`Gate`] before it reaches its handler.
+pub(crate) fn router(app: &Arc<App>) -> Router {
+    add_routes(app, Router::new())
+}
+
+fn add_routes(app: &Arc<App>, mut router: Router<Arc<App>>) -> Router {
+    let table = table();
+    for route in &table {
+        router = router.route(route.path, (route.handler)());
+    }
+    let gate = Gate {
+        app: Arc::clone(app),
+        table: table.into(),
+        unlimited: Arc::new(Identity::unlimited()),
+    };
+    router
+        .fallback(|| async { not_found() })
+        .layer(from_fn_with_state(gate, handle))
+        .with_state(Arc::clone(app))
+}
+
+/// Validates and authorizes every request.
+#[derive(Clone)]
+struct Gate {
+    app: Arc<App>,
+    table: Arc<[Route]>,
+    /// The caller with the agents' own token, and every caller of a server that requires none.
+    unlimited: Arc<Identity>,
+}
+
+/// Responds to a request.
+async fn handle(
+    State(gate): State<Gate>,
+    path: Option<MatchedPath>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let app = &gate.app;
+    app.metrics.requests.increment();
+    let origins = &app.config.http.cors_origins;
+    let origin = cors::allowed_origin(origins, request.headers());
+    let path = path.as_ref().map_or("", MatchedPath::as_str);
+    let mut response = match cors::preflight(origin, request.method(), request.headers()) {
+        Some(response) => response,
+        None => with_decoded_body(app, request, |request| gate.respond(path, request, next)).await,
+    };
+    cors::add_headers(origins, origin, response.headers_mut());
+    let disguised = response.extensions().get::<DisguisedStatus>();
+    let status = disguised.map_or(response.status(), |status| status.0);
+    match status.as_u16() {
+        400..=499 => app.metrics.responses_4xx.increment(),
+        500..=599 => app.metrics.responses_5xx.increment(),
+        _ => {}
+    }
+    response
+}
+
+/// Responds with `error` to a request on a connection beyond a limit.
+pub(crate) fn reject_connection<B>(
+    app: &App,
+    request: &http::Request<B>,
+    error: ApiError,
+) -> Response {
+    let headers = request.headers();
+    let mut response = error_response(request.uri().path(), headers, error);
+    let origins = &app.config.http.cors_origins;
+    let origin = cors::allowed_origin(origins, headers);
+    cors::add_headers(origins, origin, response.headers_mut());
+    response
+}
+
+impl Gate {
+    /// Passes an authorized request to its handler, or, on a relay, to a server.
+    async fn respond(&self, path: &str, request: Request, next: Next) -> Response {
+        let app = &*self.app;
+        let act = self.audited_act(path, &request);
+        let request = match self.check(path, request).await {
+            Ok(request) => request,
+            Err(response) => {
+                // After a server error, the caller is unknown and nothing was decided.
+                if let Some(act) = act.filter(|_| response.status().is_client_error()) {
+                    let accessor = response.extensions().get::<DeniedAccessor>();
+                    let accessor = accessor.map_or(String::new(), |it| it.0.clone());
+                    let result = (response.status(), None);
+                    (app.audit_log.record(app, act, accessor, false, result)).await;
+                }
+                return *response;
+            }
+        };
+        let Some(caller) = request.extensions().get::<Caller>().cloned() else {
+            return error_response(path, request.headers(), ApiError::permission_denied());
+        };
+        // The form of an error depends on the headers only for event streams.
+        let headers = match path == NOMAD_STREAM_PATH && caller.is_revocable() {
+            true => request.headers().clone(),
+            false => HeaderMap::new(),
+        };
+        let execute = |request| self.execute(path, request, next);
+        let executed = until_revoked(&caller, request, execute).await;
+        let mut response = executed.unwrap_or_else(|error| error_response(path, &headers, error));
+        let status = response.status();
+        // The server records what a relay forwards.
+        if let Some(act) = act.filter(|_| matches!(app.backend, Backend::Server(_))) {
+            let accessor = caller.identity().accessor.clone();
+            let result = (status, response.extensions_mut().remove::<AuditDetails>());
+            app.audit_log.record(app, act, accessor, true, result).await;
+        }
+        // Fails closed: a handler that has not limited the events to those of the caller sends nothing.
+        let is_error = status.is_client_error() || status.is_server_error();
+        if !is_error && caller.must_withhold() {
+            return error_response(path, &headers, ApiError::permission_denied());
+        }
+        response
+    }
+
+    async fn execute(&self, path: &str, request: Request, next: Next) -> Response {
+        let Some(upstream) = self.upstream(path) else {
+            return next.run(request).await;
+        };
+        let forwarded = match path {
+            SNAPSHOT_PATH => forward_streaming(upstream, request).await,
+            _ => forward(&self.app, upstream, request).await,
+        };
+        forwarded.unwrap_or_else(IntoResponse::into_response)
+    }
+
+    /// What the audit log records about the request; `None` if it records nothing. A server without a token cannot
+    /// tell its callers apart.
+    fn audited_act(&self, path: &str, request: &Request) -> Option<Act> {
+        let app = &self.app;
+        if !app.authorizer.requires_token() && matches!(app.backend, Backend::Server(_)) {
+            return None;
+        }
+        let mut routes = self.table.iter();
+        let route = routes.find(|it| it.path == path && it.method == *request.method())?;
+        route.action.is_audited().then(|| Act::new(path, request))
+    }
+
+    /// The servers to forward to, if this agent is a relay and cannot handle the path itself.
+    fn upstream(&self, path: &str) -> Option<&Arc<dyn Upstream>> {
+        let Backend::Relay(upstream) = &self.app.backend else {
+            return None;
+        };
+        needs_server(&self.table, path).then_some(upstream)
+    }
+
+    /// Returns the request if it is valid and authorized, and an error response otherwise.
+    async fn check(&self, path: &str, request: Request) -> Result<Request, Box<Response>> {
+        if path.is_empty() {
+            return Err(Box::new(not_found()));
+        }
+        let query_max = self.app.config.http.query_bytes_max;
+        if request
+            .uri()
+            .query()
+            .is_some_and(|query| query.len() > query_max)
+        {
+            let error = ApiError::new(
+                StatusCode::URI_TOO_LONG,
+                "query_too_long",
+                format!(
+                    "the query string has more than {query_max} bytes: split it into several requests"
+                ),
+            );
+            return Err(Box::new(error_response(path, request.headers(), error)));
+        }
+        if percent_decode_str(request.uri().path())
+            .decode_utf8()
+            .is_err()
+        {
+            let error = ApiError::bad_request(
+                "path_invalid",
+                "the decoded path is not UTF-8: encode names as UTF-8 before percent-encoding them",
+            );
+            return Err(Box::new(error_response(path, request.headers(), error)));
+        }
+        let declared: Vec<&Route> = self
+            .table
+            .iter()
+            .filter(|route| route.path == path)
+            .collect();
+        // HEAD is allowed wherever GET is, except for the stream, as in Nomad.
+        let method = match request.method() {
+            &Method::HEAD if path != NOMAD_STREAM_PATH => &Method::GET,
+            method => method,
+        };
+        let action = declared
+            .iter()
+            .find(|route| route.method == *method)
+            .map(|route| route.action);
+        if action.is_none() && !declared.is_empty() {
+            return Err(Box::new(method_not_allowed(path, &declared)));
+        }
+        let (mut parts, mut body) = request.into_parts();
+        match self
+            .authorize_or_confirm_denial(action, &parts, &mut body)
+            .await
+        {
+            Ok(caller) => {
+                // A supervisor would restart an agent whose health check fails, and a relay would miss revocations.
+                let is_limited = !matches!(action, Some(Action::ReadHealth | Action::CheckTokens));
+                let limited = match is_limited {
+                    true => self.limit_rate(&caller, &parts, body),
+                    false => Ok(body),
+                };
+                let body = match limited {
+                    Ok(body) => body,
+                    Err(error) => {
+                        return Err(Box::new(error_response(path, &parts.headers, error)));
+                    }
+                };
+                parts.extensions.insert(caller);
+                Ok(Request::from_parts(parts, body))
+            }
+            Err(Denial { error, accessor }) => {
+                self.app.metrics.requests_denied.increment();
+                debug!(code = %error.code, accessor, path, "denied a request");
+                let peer = parts.extensions.get::<PeerAddress>();
+                if presented_token(&parts.headers).is_some()
+                    || parts.headers.contains_key(header::AUTHORIZATION)
+                {
+                    (self.app.refusal_log).record(peer.copied(), &accessor, &error);
+                }
+                if accessor.is_empty()
+                    && error.is_denial()
+                    && presented_token(&parts.headers).is_some()
+                    && let Some(peer) = peer
+                {
+                    sleep(self.app.wrong_tokens.record(*peer)).await;
+                }
+                let mut response = error_response(path, &parts.headers, error);
+                response.extensions_mut().insert(DeniedAccessor(accessor));
+                Err(Box::new(response))
+            }
+        }
+    }
+
+    /// Applies the limits on what one caller may send per second.
+    fn limit_rate(&self, caller: &Caller, parts: &Parts, body: Body) -> Result<Body, ApiError> {
+        let (limits, http) = (&self.app.limits_by_address, &self.app.config.http);
+        if !LimitsByAddress::are_rates_limited(http) {
+            return Ok(body);
+        }
+        let limited = LimitedCaller::new(&caller.identity().accessor, parts.extensions.get());
+        limits.admit(&limited, http)?;
+        Ok(limits.measure(limited, http, body))
+    }
+
+    /// Authorizes a request. A server denies it only if its tokens and policies are current.
+    async fn authorize_or_confirm_denial(
+        &self,
+        action: Option<Action>,
+        parts: &Parts,
+        body: &mut Body,
+    ) -> Result<Caller, Denial> {
+        let timeline = match &self.app.backend {
+            Backend::Server(timeline) if self.app.authorizer.requires_token() => Some(&**timeline),
+            _ => None,
+        };
+        let presented = presented_token(&parts.headers);
+        let mut checked = timeline
+            .filter(|_| presented.is_some_and(depends_on_state))
+            .map(|timeline| (timeline, timeline.state().records_version()));
+        loop {
+            let denial = match self.authorize(action, parts, body).await {
+                Err(denial) if denial.error.status == StatusCode::FORBIDDEN => denial,
+                decided => return decided,
+            };
+            if let (Some(timeline), None) = (timeline, presented) {
+                check_has_state(timeline)?;
+            }
+            let Some((timeline, version)) = checked.take() else {
+                return Err(denial);
+            };
+            if !self.app.denial_check.is_outdated(timeline, version).await? {
+                return Err(denial);
+            }
+        }
+    }
+
+    /// Finds out who sends the request, and whether it may do the action.
+    async fn authorize(
+        &self,
+        action: Option<Action>,
+        parts: &Parts,
+        body: &mut Body,
+    ) -> Result<Caller, Denial> {
+        let identity = match self.app.authorizer.authorize(action, parts) {
+            Ok(()) => match self.identify_at_unguarded_relay(action, parts).await? {
+                Some(identity) => identity,
+                None => return Ok(Caller::new(Arc::clone(&self.unlimited), false)),
+            },
+            Err(Denied::NoToken) => self.anonymous().ok_or(Denied::NoToken)?,
+            Err(Denied::WrongToken) => {
+                let presented = presented_token(&parts.headers).ok_or(Denied::NoToken)?;
+                if let Some(token) = AppToken::parse(presented) {
+                    return self
+                        .authorize_application(action, &token, parts, body)
+                        .await;
+                }
+                self.identify(presented).await?
+            }
+            Err(denied) => return Err(denied.into()),
+        };
+        if identity.grants.has_right(Right::Agents, Level::Write)
+            && self.app.authorizer.has_own_client_token(&parts.headers)
+        {
+            return Ok(Caller::new(Arc::clone(&self.unlimited), false));
+        }
+        let requirement = action.ok_or(Denied::Undeclared)?.requirement();
+        match is_met(requirement, &identity.grants) {
+            true => Ok(Caller::new(
+                identity,
+                matches!(requirement, Requirement::Events(_)),
+            )),
+            false => Err(Denial {
+                error: missing_permission(requirement),
+                accessor: identity.accessor.clone(),
+            }),
+        }
+    }
+
+    /// Finds the owner of a bearer token.
+    async fn identify(&self, presented: &[u8]) -> Result<Arc<Identity>, ApiError> {
+        match &self.app.backend {
+            Backend::Server(timeline) => identify(&self.app, &**timeline, presented).await,
+            Backend::Relay(upstream) => {
+                let found = self.app.relay_callers.find(upstream, presented).await;
+                found.map_err(|error| explain_refusal(error, presented, SystemTime::now().into()))
+            }
+        }
+    }
+
+    /// Finds the owner of a stored token at a relay that requires none, so that the token has the same effect as at a
+    /// server. `None` if the request has no such token, or no server can check it: the client could have left it out.
+    async fn identify_at_unguarded_relay(
+        &self,
+        action: Option<Action>,
+        parts: &Parts,
+    ) -> Result<Option<Arc<Identity>>, ApiError> {
+        let applies = matches!(self.app.backend, Backend::Relay(_))
+            && !self.app.authorizer.requires_token()
+            && !matches!(action, Some(Action::ReadHealth | Action::ReadPage));
+        let presented = presented_token(&parts.headers);
+        let Some(presented) = presented.filter(|it| applies && Token::accessor_of(it).is_some())
+        else {
+            return Ok(None);
+        };
+        match self.identify(presented).await {
+            Err(error) if error.status == StatusCode::FORBIDDEN => Err(error),
+            found => Ok(found.ok()),
+        }
+    }
+
+    /// The sender of requests without a token; `None` if they are not permitted. A relay permits none.
+    fn anonymous(&self) -> Option<Arc<Identity>> {
+        match &self.app.backend {
+            Backend::Server(timeline) => self.app.callers.anonymous(&timeline.state()),
+            Backend::Relay(_) => None,
+        }
+    }
+
+    /// Authorizes a request that an application has signed.
+    async fn authorize_application(
+        &self,
+        action: Option<Action>,
+        token: &AppToken<'_>,
+        parts: &Parts,
+        body: &mut Body,
+    ) -> Result<Caller, Denial> {
+        let presented = presented_token(&parts.headers).ok_or(Denied::NoToken)?;
+        let identity = applications::identify(&self.app, token, presented).await?;
+        let requirement = action.ok_or(Denied::Undeclared)?.requirement();
+        if !is_met(requirement, &identity.grants) {
+            return Err(Denial {
+                error: Denied::Application(AppRejection::Role).into(),
+                accessor: identity.accessor.clone(),
+            });
+        }
+        applications::verify_request(&self.app, token, parts, body).await?;
+        Ok(Caller::new(
+            identity,
+            matches!(requirement, Requirement::Events(_)),
+        ))
+    }
+}
+
+/// Why a request is denied, and to whom.
+struct Denial {
+    error: ApiError,
+    /// Accessor ID of the token; empty if it is unknown.
+    accessor: String,
+}
+
+/// In the response to a denied request: who sent it.
+#[derive(Clone)]
+struct DeniedAccessor(String);
+
+impl<E: Into<ApiError>> From<E> for Denial {
+    fn from(error: E) -> Denial {
+        Denial {
+            error: error.into(),
+            accessor: String::new(),
+        }
+    }
+}
+
+/// Tells the owner of a valid token what it lacks.
+fn missing_permission(requirement: Requirement) -> ApiError {
+    let missing = match requirement {
+        Requirement::Nothing => return ApiError::permission_denied(),
+        Requirement::Events(permission) => format!("the permission {permission:?}"),
+        Requirement::Right(right, level) => format!("the right {right:?} = {level:?}"),
+    };
+    let message = format!(
+        "Permission denied: the policies of this token lack {}",
+        missing.to_lowercase()
+    );
+    ApiError::new(StatusCode::FORBIDDEN, "permission_denied", message)
+}
+
+/// Whether these permissions are enough for the action; for events, whether they permit it for some.
+fn is_met(requirement: Requirement, grants: &Grants) -> bool {
+    match requirement {
+        Requirement::Nothing => true,
+        Requirement::Events(permission) => grants.permits_some(permission),
+        Requirement::Right(right, level) => grants.has_right(right, level),
+    }
+}
+
+/// The error in the form that clients of this path expect.
+fn error_response(path: &str, request: &HeaderMap, error: ApiError) -> Response {
+    match path {
+        NOMAD_STREAM_PATH => stream::error_response(request, error),
+        _ => error.into_response(),
+    }
+}
+
+fn not_found() -> Response {
+    ApiError::new(
+        StatusCode::NOT_FOUND,
+        "no_such_path",
+        "there is no such path: GET /v1/openapi.json describes all paths",
+    )
+    .into_response()
+}
+
+fn method_not_allowed(path: &str, declared: &[&Route]) -> Response {
+    let allowed: Vec<&str> = declared.iter().map(|route| route.method.as_str()).collect();
+    let allowed = allowed.join(", ");
+    let message = match path {
+        NOMAD_STREAM_PATH => String::from("Invalid method"),
+        _ => format!("this path does not support the method: use {allowed}"),
+    };
+    let status = StatusCode::METHOD_NOT_ALLOWED;
+    let error = ApiError::new(status, "method_not_allowed", message);
+    let mut response = error_response(path, &HeaderMap::new(), error);
+    if let Ok(allowed) = HeaderValue::from_str(&allowed) {
+        response.headers_mut().insert(header::ALLOW, allowed);
+    }
+    response
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::routing::get;
+    use tower::ServiceExt;
+
+    use super::*;
+    use crate::app::ApiShared;
+    use crate::config::token::Token;
+    use crate::config::{ApiConfig, HttpConfig};
+    use crate::memory_timeline::MemoryTimeline;
+
+    #[tokio::test]
+    async fn undeclared_route_is_denied() {
+        for token in [None, Token::new("secret")] {
+            let http = HttpConfig {
+                token,
+                ..HttpConfig::default()
+            };
+            let config = ApiConfig {
+                http,
+                ..ApiConfig::default()
+            };
+            let shared = ApiShared::new();
+            let app = Arc::new(App::new(MemoryTimeline::new().into(), config, &shared));
+            let undeclared = Router::new().route("/v1/undeclared", get(|| async { "secret" }));
+            let request = http::Request::get("/v1/undeclared")
+                .header("x-nomad-token", "secret")
+                .body(Body::empty())
+                .unwrap();
+            let response = add_routes(&app, undeclared).oneshot(request).await.unwrap();
+            assert_eq!(response.status(), StatusCode::FORBIDDEN);
+        }
+    }
+}
