@@ -1,30 +1,17 @@
 //! The HTTP API of an agent.
 //!
-//! ```text
-//! server ─▶ connection ─▶ HTTP/1 or HTTP/2 ─▶ router (validate, authorize) ─▶ handler
+//! The modules form layers. Each uses only those below it:
 //!
-//! path                              handler            uses
-//! /v1/event/stream, GET /v1/events  stream             Timeline (broker), or Upstream on a relay
-//! POST /v1/events                   publish            Timeline, or Upstream on a relay
-//! /v1/events/{index}/reporters      reporters          Timeline
-//! /v1/state                         state              Timeline
-//! /v1/agent/self, /v1/jobs, …       nomad_api          Timeline
-//! /v1/history                       history, digests,  Timeline
-//!                                   history_chain
-//! /v1/snapshot                      snapshot           Timeline
-//! /v1/catalog                       catalog            Timeline
-//! /v1/webhooks, /v1/deliveries      webhooks           Timeline
-//! /v1/counters                      counters           Timeline
-//! /v1/servers, /v1/addresses        servers            Timeline
-//! /v1/audit/denied                  audit_log          Timeline
-//! /v1/tokens                        tokens             Timeline
-//! /v1/policies, /v1/issuers         policies, issuers  Timeline
-//! /v1/apps                          applications       Timeline
-//! /v1/gluster/settings              gluster_settings   Timeline
-//! /v1/peers, /v1/listen             gluster_rest       Pool, Timeline
-//! /v1/event/fire, /v1/event/list    user_events        Pool
-//! /v1/status, /v1/health            status             all of them
-//! /v1/metrics                       metrics_route      all of them
+//! ```text
+//! server     accepts connections; validates and authorizes each request; `routes` lists all paths
+//! resources  the handlers, in one file or folder for each resource
+//! handling   what handlers share: bodies, fresh reads, proposals, blocking queries, forwarding
+//! app        the state that all handlers share
+//! access     callers, tokens, JWTs, limits for each client, entries of the audit log
+//! config, metrics, shutdown
+//! protocol   parameters, headers and client addresses, without state
+//! error      error responses
+//! backend    the interfaces to the timeline, the servers of a relay, and the pool
 //! ```
 //!
 //! [`ApiServer`] accepts connections and enforces their limits. A [`Backend`] is either the [`Timeline`] of a server

@@ -16,7 +16,6 @@ use http::request::Parts;
 use tidings_access::{Creator, Grants, Level, Permission, RESERVED_TOPICS, Right};
 use tidings_event::{DEFAULT_NAMESPACE, Filter, NewEvent, Timestamp};
 
-use crate::app::App;
 use crate::error::ApiError;
 use crate::shutdown::{ShutdownSignal, ShutdownWatch};
 
@@ -275,10 +274,10 @@ fn forbidden_event(permission: &str, event: &NewEvent<'_>) -> ApiError {
     )
 }
 
-impl FromRequestParts<Arc<App>> for Caller {
+impl<S: Sync> FromRequestParts<S> for Caller {
     type Rejection = ApiError;
 
-    async fn from_request_parts(parts: &mut Parts, _: &Arc<App>) -> Result<Caller, ApiError> {
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Caller, ApiError> {
         let caller = parts.extensions.get::<Caller>().cloned();
         caller.ok_or_else(ApiError::permission_denied)
     }

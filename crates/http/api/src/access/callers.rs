@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
-use std::time::{Duration, SystemTime};
 
 use tidings_access::{
     ANONYMOUS_POLICY, Creator, POLICY_PREFIX, TOKEN_PREFIX, Token, TokenError, grants_of,
@@ -11,18 +10,9 @@ use tidings_access::{
 };
 use tidings_event::Timestamp;
 use tidings_timeline::{RecordKind, StateView};
-use tokio::time::{MissedTickBehavior, interval};
-use tokio_util::task::AbortOnDropHandle;
 
+use crate::access::application::{self, Application};
 use crate::access::caller::Identity;
-use crate::app::App;
-use crate::backend::Backend;
-use crate::backend::timeline::Timeline;
-use crate::error::ApiError;
-use crate::resources::applications::{self, Application};
-
-/// How often callers with open requests are checked.
-const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The callers that have sent requests, so that a further request needs no more than a hash of its token.
 ///
@@ -56,7 +46,7 @@ impl AccessRecords {
         AccessRecords {
             tokens: view.record_kind(TOKEN_PREFIX),
             policies: view.record_kind(POLICY_PREFIX),
-            applications: view.record_kind(applications::RECORD_PREFIX),
+            applications: view.record_kind(application::RECORD_PREFIX),
         }
     }
 }
@@ -96,7 +86,7 @@ impl Callers {
 
     /// Finds an application that has signed its request; `None` if it was removed meanwhile.
     pub(crate) fn of_application(&self, view: &StateView, id: &str) -> Option<Arc<Identity>> {
-        let key = format!("{}{id}", applications::RECORD_PREFIX);
+        let key = format!("{}{id}", application::RECORD_PREFIX);
         Some(Arc::clone(&self.find(view, &key)?.identity))
     }
 
@@ -161,59 +151,6 @@ impl Callers {
     }
 }
 
-/// Finds the owner of a bearer token on a server: one of its own tokens, or one of another issuer.
-///
-/// # Errors
-/// 403 with the reason if the token gives no access, and 503 if it cannot be checked.
-pub(crate) async fn identify(
-    app: &App,
-    timeline: &dyn Timeline,
-    presented: &[u8],
-) -> Result<Arc<Identity>, ApiError> {
-    let now = Timestamp::from(SystemTime::now());
-    let Some(accessor) = Token::accessor_of(presented) else {
-        return app.jwt_callers.find(timeline, presented, now).await;
-    };
-    let found = app.callers.of_token(&timeline.state(), presented, now);
-    found.map_err(|error| {
-        ApiError::permission_denied().because(format!("token {accessor}: {error}"))
-    })
-}
-
-/// Ends the requests of callers that may no longer have them, until the server stops.
-pub(crate) async fn revoke_outdated_callers(app: Arc<App>) {
-    let mut checks = interval(CHECK_INTERVAL);
-    checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut asking: Option<AbortOnDropHandle<()>> = None;
-    loop {
-        tokio::select! {
-            _ = checks.tick() => {}
-            () = app.shutdown.begun() => return,
-        }
-        match &app.backend {
-            Backend::Server(timeline) => {
-                let now = Timestamp::from(SystemTime::now());
-                let view = timeline.state();
-                app.callers.revoke_outdated(&view, now);
-                app.jwt_callers.revoke_outdated(&**timeline, now);
-            }
-            Backend::Relay(upstream) => {
-                app.relay_callers.revoke_expired();
-                // In a task of its own, so that a silent server does not delay the expiry of tokens.
-                if asking.as_ref().is_none_or(|task| task.is_finished()) {
-                    let (app, upstream) = (Arc::clone(&app), Arc::clone(upstream));
-                    asking = Some(AbortOnDropHandle::new(tokio::spawn(async move {
-                        tokio::join!(
-                            app.relay_callers.revoke_outdated(&upstream),
-                            app.relay_applications.revoke_outdated(&upstream),
-                        );
-                    })));
-                }
-            }
-        }
-    }
-}
-
 /// Reads what the records say about a caller.
 fn read(view: &StateView, key: &str) -> Option<KnownCaller> {
     let mut token = None;
@@ -223,8 +160,8 @@ fn read(view: &StateView, key: &str) -> Option<KnownCaller> {
         view.record(&policy_record(key))?;
         creator.policies = vec![key.to_owned()];
         grants_of(view, &creator.policies)
-    } else if let Some(id) = key.strip_prefix(applications::RECORD_PREFIX) {
-        let application = applications::find(view, id)?;
+    } else if let Some(id) = key.strip_prefix(application::RECORD_PREFIX) {
+        let application = application::find(view, id)?;
         secret_version = application.secret_version();
         let Application { policies, role, .. } = application;
         creator.policies = policies;

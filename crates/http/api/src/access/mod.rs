@@ -1,10 +1,12 @@
 //! Who sends a request, what it may do, and how much: callers, tokens, JWTs, limits and the audit log.
 
 pub(crate) mod app_token;
+pub(crate) mod application;
 pub(crate) mod audit_log;
 pub(crate) mod authorizer;
 pub(crate) mod caller;
 pub(crate) mod callers;
+pub(crate) mod checked_caller;
 pub(crate) mod denial_check;
 pub(crate) mod jwt_callers;
 pub(crate) mod limits_by_address;

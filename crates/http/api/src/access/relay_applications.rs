@@ -8,12 +8,12 @@ use futures_util::stream::{self, StreamExt as _};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::access::app_token::AppToken;
+use crate::access::application::{POLICIES_PARAMETER, RECORD_PREFIX, Role, TokenCheck};
 use crate::access::authorizer::Denied;
 use crate::access::caller::Identity;
 use crate::access::relay_callers::{CONCURRENT_CHECKS_MAX, request_check};
 use crate::backend::upstream::{Upstream, UpstreamFailure};
 use crate::error::ApiError;
-use crate::resources::applications::{POLICIES_PARAMETER, RECORD_PREFIX, Role, TokenCheck};
 
 /// What servers have said about applications, by their IDs. Each request is checked, so this only connects an
 /// application with its open streams.

@@ -13,9 +13,9 @@ use tidings_event::Timestamp;
 use tokio::time::Instant;
 
 use crate::access::caller::Identity;
+use crate::access::checked_caller::{CheckedCaller, UNGUARDED_PARAMETER};
 use crate::backend::upstream::{ForwardRequest, Upstream, UpstreamFailure};
 use crate::error::ApiError;
-use crate::resources::tokens::{CheckedCaller, UNGUARDED_PARAMETER};
 
 /// How long an answer counts. Callers with open requests are checked again after it, so that a revocation reaches the
 /// relay within a second.

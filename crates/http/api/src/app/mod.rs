@@ -1,6 +1,7 @@
 pub(crate) mod past_lists;
 pub(crate) mod payload_validation;
 pub(crate) mod permits;
+mod question_slots;
 
 use std::fmt;
 use std::ops::Deref;
@@ -9,6 +10,7 @@ use std::time::SystemTime;
 
 use axum::extract::FromRequestParts;
 use http::request::Parts;
+use tidings_access::Token;
 use tidings_counters::Counters;
 use tidings_event::{CurrentRules, Rules, Timestamp};
 use tidings_event_types::{PayloadValidatorCache, PayloadValidators, RuleCache};
@@ -19,7 +21,7 @@ use ulid::Ulid;
 
 use crate::access::audit_log::AuditLog;
 use crate::access::authorizer::Authorizer;
-use crate::access::caller::Caller;
+use crate::access::caller::{Caller, Identity};
 use crate::access::callers::Callers;
 use crate::access::denial_check::DenialCheck;
 use crate::access::jwt_callers::JwtCallers;
@@ -31,6 +33,7 @@ use crate::access::wrong_tokens::WrongTokens;
 use crate::app::past_lists::PastLists;
 use crate::app::payload_validation::payload_validators;
 use crate::app::permits::Permits;
+use crate::app::question_slots::QuestionSlots;
 use crate::backend::Backend;
 use crate::backend::current_rules::current_rules;
 use crate::backend::pool::Pool;
@@ -40,7 +43,6 @@ use crate::backend::timeline::Timeline;
 use crate::config::ApiConfig;
 use crate::error::ApiError;
 use crate::metrics::Metrics;
-use crate::resources::history::QuestionSlots;
 use crate::shutdown::ShutdownSignal;
 
 /// `Source` of events that a publisher sends over HTTP without one.
@@ -219,6 +221,25 @@ impl App {
         );
         stamper.set_time(Timestamp::from(SystemTime::now()));
         stamper
+    }
+
+    /// Finds the owner of a bearer token on a server: one of its own tokens, or one of another issuer.
+    ///
+    /// # Errors
+    /// 403 with the reason if the token gives no access, and 503 if it cannot be checked.
+    pub(crate) async fn identify(
+        &self,
+        timeline: &dyn Timeline,
+        presented: &[u8],
+    ) -> Result<Arc<Identity>, ApiError> {
+        let now = Timestamp::from(SystemTime::now());
+        let Some(accessor) = Token::accessor_of(presented) else {
+            return self.jwt_callers.find(timeline, presented, now).await;
+        };
+        let found = self.callers.of_token(&timeline.state(), presented, now);
+        found.map_err(|error| {
+            ApiError::permission_denied().because(format!("token {accessor}: {error}"))
+        })
     }
 
     /// The rules for sentences, severities, subjects and nodes that apply now.

@@ -2,6 +2,7 @@
 
 pub(crate) mod cors;
 pub(crate) mod frame_lines;
+pub(crate) mod media_type;
 pub(crate) mod moment_parameters;
 pub(crate) mod peer_address;
 pub(crate) mod query_parameters;

@@ -35,3 +35,7 @@ pub(crate) fn set_timeline_header(headers: &mut HeaderMap, timeline: Option<Time
 pub(crate) fn set_no_store(headers: &mut HeaderMap) {
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
 }
+
+/// Marks a response, in its extensions, whose body ends only when the client or the server stops.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Endless;

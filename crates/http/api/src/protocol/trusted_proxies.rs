@@ -1,19 +1,11 @@
 //! Reverse proxies whose `X-Forwarded-For` names the client.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::middleware::Next;
-use axum::response::Response;
 use http::HeaderMap;
-use http_body_util::BodyExt as _;
 use ipnet::IpNet;
 
-use crate::app::App;
 use crate::protocol::peer_address::PeerAddress;
-use crate::server::router::reject_connection;
 
 /// The networks of reverse proxies that are trusted to name their clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -40,7 +32,7 @@ impl TrustedProxies {
 
     /// The last address that is not a trusted proxy. Each proxy appends the address that it sees, so everything before
     /// that one is only what the client claims.
-    fn client(&self, peer: PeerAddress, headers: &HeaderMap) -> PeerAddress {
+    pub(crate) fn client(&self, peer: PeerAddress, headers: &HeaderMap) -> PeerAddress {
         let values = headers.get_all("x-forwarded-for").iter().rev();
         let mut hops = values.flat_map(|value| value.as_bytes().rsplit(|byte| *byte == b','));
         let mut client = peer;
@@ -61,33 +53,6 @@ fn parse_hop(text: &[u8]) -> Option<PeerAddress> {
         Err(_) => text.trim_matches(['[', ']']).parse().ok()?,
     };
     Some(PeerAddress(address.to_canonical()))
-}
-
-/// Gives a request of a trusted proxy the address of its client. The request counts as one connection of that address
-/// until its response ends.
-pub(crate) async fn identify_client(
-    State(app): State<Arc<App>>,
-    mut request: Request,
-    next: Next,
-) -> Response {
-    let http = &app.config.http;
-    let peer = request.extensions().get::<PeerAddress>().copied();
-    let client = peer.map(|peer| http.trusted_proxies.client(peer, request.headers()));
-    let Some(client) = client.filter(|client| Some(*client) != peer) else {
-        return next.run(request).await;
-    };
-    request.extensions_mut().insert(client);
-    let slot = match app.limits_by_address.connect(client, http) {
-        Ok(slot) => slot,
-        Err(error) => return reject_connection(&app, &request, error),
-    };
-    next.run(request).await.map(|body| {
-        Body::new(body.map_err(move |error| {
-            // The body owns the slot.
-            let _ = &slot;
-            error
-        }))
-    })
 }
 
 #[cfg(test)]

@@ -6,20 +6,21 @@ use axum::response::Response;
 use bytes::Bytes;
 use http::StatusCode;
 use http::request::Parts;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Value, json};
-use sha2::{Digest as _, Sha256};
 use std::sync::Arc;
-use std::time::SystemTime;
-use tidings_access::{Grants, Level, Permission, Rights};
-use tidings_event::Timestamp;
 use tidings_timeline::StateView;
 use tracing::info;
 
 use crate::access::app_token::{AppRejection, AppToken};
+use crate::access::application::{
+    Application, POLICIES_PARAMETER, RECORD_PREFIX, Role, TokenCheck, check_token, find,
+    parse_record,
+};
 use crate::access::audit_log::AuditDetails;
 use crate::access::authorizer::Denied;
 use crate::access::caller::Identity;
+use crate::access::checked_caller::CheckedCaller;
 use crate::app::{App, ServerApp};
 use crate::backend::Backend;
 use crate::error::ApiError;
@@ -29,10 +30,7 @@ use crate::handling::request_body::read_body;
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::json_response;
 use crate::resources::policies::{check_policies, warn_if_unguarded};
-use crate::resources::tokens::CheckedCaller;
 
-/// Prefix of the applications' record names. Stored in the timeline, so it must not change.
-pub(crate) const RECORD_PREFIX: &str = "app/";
 const ID_BYTES_MAX: usize = 64;
 /// A key shorter than the hash output weakens HMAC-SHA-256 (RFC 7518, section 3.2).
 const SECRET_BYTES_MIN: usize = 32;
@@ -40,32 +38,6 @@ const SECRET_BYTES_MAX: usize = 1_024;
 const APPLICATIONS_MAX: usize = 1_000;
 /// Largest token that a relay may ask about.
 const TOKEN_CHECK_BYTES_MAX: usize = 4_096;
-/// Parameter of relays that understand [`TokenCheck::Permitted`].
-pub(crate) const POLICIES_PARAMETER: &str = "policies";
-
-/// The permissions of an application. Each role includes those of the previous ones.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Role {
-    /// Follow events, and read the state and the status.
-    #[default]
-    Read,
-    /// Publish events and change the state.
-    Write,
-    /// Change servers, webhooks and settings; save and restore snapshots.
-    Operate,
-}
-
-/// The stored record of an application.
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct Application {
-    secret: String,
-    pub(crate) role: Role,
-    /// If there are any, they apply instead of the role.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) policies: Vec<String>,
-}
 
 /// The body of `PUT /v1/apps/{id}`.
 #[derive(Deserialize)]
@@ -75,52 +47,6 @@ struct ApplicationChange {
     secret: Option<String>,
     role: Option<Role>,
     policies: Option<Vec<String>>,
-}
-
-/// The result of a token check, which relays request from a server.
-#[derive(Serialize, Deserialize)]
-pub(crate) enum TokenCheck {
-    /// The signature is valid, and so is the time. Earlier versions know only this, without policies.
-    Good(Role),
-    /// The same, with the permissions of the application.
-    Permitted(CheckedCaller),
-    #[serde(rename = "Refused")]
-    Rejected(AppRejection),
-    /// No application has signed the token.
-    Unknown,
-    /// The application does not exist any more.
-    Removed,
-}
-
-// === impl Application ===
-
-impl Application {
-    /// A number that changes with the secret. Relays get it, so it is too short to help with finding the secret.
-    pub(crate) fn secret_version(&self) -> u32 {
-        let hash = Sha256::digest(format!("version {}", self.secret));
-        u32::from_le_bytes([hash[0], hash[1], hash[2], hash[3]])
-    }
-}
-
-// === impl Role ===
-
-impl Role {
-    /// The permissions of the role. No role may manage access: such an application could give itself every permission.
-    pub(crate) fn grants(self) -> Grants {
-        let mut permissions = vec![Permission::Read];
-        if self >= Role::Write {
-            permissions.extend([Permission::Publish, Permission::Write]);
-        }
-        let level = match self {
-            Role::Read | Role::Write => Level::Read,
-            Role::Operate => Level::Write,
-        };
-        let rights = Rights {
-            access: Level::None,
-            ..Rights::all(level)
-        };
-        Grants::for_all_events(permissions, rights)
-    }
 }
 
 /// Finds the application that has signed a token.
@@ -160,20 +86,6 @@ pub(crate) async fn verify_request(
     *body = Body::from(Bytes::copy_from_slice(&whole));
     let verified = token.verify_request(parts, &whole);
     verified.map_err(|rejection| Denied::Application(rejection).into())
-}
-
-/// Verifies the signature and the time of a token. The error is `None` if no application has signed it.
-fn check_token(
-    view: &StateView,
-    token: &AppToken<'_>,
-) -> Result<Application, Option<AppRejection>> {
-    let application = find(view, token.application()).ok_or(None)?;
-    if !token.is_signed_with(&application.secret) {
-        return Err(None);
-    }
-    let now = Timestamp::from(SystemTime::now()).as_unix_micros() as f64 / 1e6;
-    token.verify_time(now)?;
-    Ok(application)
 }
 
 /// `POST /v1/apps/{id}/check`, for relays: the body is a token. An empty body asks whether the application, whose token
@@ -321,14 +233,4 @@ pub(crate) async fn delete(app: ServerApp, Path(id): Path<String>) -> Result<Res
 async fn write(app: &App, id: &str, value: Option<&[u8]>) -> Result<bool, ApiError> {
     let name = format!("{RECORD_PREFIX}{id}");
     change_record(app, &name, value, "application_invalid").await
-}
-
-pub(crate) fn find(view: &StateView, id: &str) -> Option<Application> {
-    let record = view.record(&format!("{RECORD_PREFIX}{id}"))?;
-    parse_record(&record.value)
-}
-
-/// `None` for a record that another version wrote in an unknown form: it grants no access.
-fn parse_record(value: &[u8]) -> Option<Application> {
-    serde_json::from_slice(value).ok()
 }

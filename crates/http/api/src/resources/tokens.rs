@@ -7,9 +7,9 @@ use axum::extract::{Path, Request, State};
 use axum::response::Response;
 use http::StatusCode;
 use ring::rand::{SecureRandom as _, SystemRandom};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Value, json};
-use tidings_access::{Creator, Grants, NewToken, TOKEN_PREFIX, TOKENS_MAX, Token, token_record};
+use tidings_access::{NewToken, TOKEN_PREFIX, TOKENS_MAX, Token, token_record};
 use tidings_event::Timestamp;
 use tidings_go_format::GoDuration;
 use tidings_timeline::StateView;
@@ -18,7 +18,7 @@ use ulid::Ulid;
 
 use crate::access::audit_log::AuditDetails;
 use crate::access::caller::{Caller, Identity};
-use crate::access::callers::identify;
+use crate::access::checked_caller::{CheckedCaller, UNGUARDED_PARAMETER};
 use crate::access::denial_check::depends_on_state;
 use crate::app::{App, ServerApp};
 use crate::error::ApiError;
@@ -34,8 +34,6 @@ const NAME_BYTES_MAX: usize = 256;
 const TOKEN_POLICIES_MAX: usize = 64;
 /// Largest token that a relay may ask about.
 const CHECKED_BYTES_MAX: usize = 16 << 10;
-/// Parameter of relays that require no token. A server that requires none either permits everything to their clients.
-pub(crate) const UNGUARDED_PARAMETER: &str = "unguarded";
 
 /// The body of `POST /v1/tokens`.
 #[derive(Deserialize)]
@@ -47,44 +45,6 @@ struct TokenRequest {
     /// Duration after which the token expires, such as `720h`.
     #[serde(default)]
     ttl: Option<String>,
-}
-
-/// What a server tells a relay about the caller with a token.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct CheckedCaller {
-    pub(crate) accessor: String,
-    pub(crate) creator: Option<Creator>,
-    pub(crate) grants: Grants,
-    #[serde(default)]
-    expires: Option<Timestamp>,
-    #[serde(default)]
-    secret_version: u32,
-}
-
-impl From<&Identity> for CheckedCaller {
-    fn from(identity: &Identity) -> CheckedCaller {
-        CheckedCaller {
-            accessor: identity.accessor.clone(),
-            creator: identity.creator.clone(),
-            grants: Grants::clone(&identity.grants),
-            expires: identity.expires,
-            secret_version: identity.secret_version,
-        }
-    }
-}
-
-impl CheckedCaller {
-    pub(crate) fn into_identity(self) -> Identity {
-        Identity {
-            accessor: self.accessor,
-            creator: self.creator,
-            grants: Arc::new(self.grants),
-            expires: self.expires,
-            secret_version: self.secret_version,
-            ..Identity::default()
-        }
-    }
 }
 
 /// `GET /v1/tokens/self`: what the caller may do. Relays answer it too.
@@ -196,12 +156,12 @@ pub(crate) async fn check(app: ServerApp, request: Request) -> Result<Response, 
     let relay = request.extensions().get().copied();
     let presented = read_body(&app, request.into_body(), CHECKED_BYTES_MAX).await?;
     let version = app.state().records_version();
-    let mut identity = identify(&app, &*app.timeline, &presented).await;
+    let mut identity = app.identify(&*app.timeline, &presented).await;
     if identity.as_ref().is_err_and(ApiError::is_denial)
         && depends_on_state(&presented)
         && (app.denial_check.is_outdated(&*app.timeline, version)).await?
     {
-        identity = identify(&app, &*app.timeline, &presented).await;
+        identity = app.identify(&*app.timeline, &presented).await;
     }
     match identity.inspect_err(|error| app.refusal_log.record(relay, "", error)) {
         Ok(identity) => Ok(json_response(&json!(CheckedCaller::from(&*identity)))),

@@ -6,7 +6,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use tidings_tls::ServerTls;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Sleep, sleep};
@@ -20,6 +20,9 @@ pub(crate) const HTTP2_PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// The first byte of a TLS connection: the type of a handshake record (RFC 8446 §5.1).
 const TLS_FIRST_BYTE: u8 = 0x16;
+
+/// Size of the buffer with which [`close`] discards the rest of a request.
+const DISCARD_BYTES: usize = 16 << 10;
 
 /// An accepted connection for HTTP, with or without TLS.
 #[derive(Debug)]
@@ -322,4 +325,13 @@ impl AsyncWrite for Connection {
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         either!(&mut self.get_mut().stream, poll_shutdown(cx))
     }
+}
+
+/// Closes a connection whose request was not read completely. Otherwise the kernel would reset it, and the client
+/// would lose the response. The caller has to limit the time.
+pub(crate) async fn close(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<()> {
+    stream.shutdown().await?;
+    let mut sink = vec![0; DISCARD_BYTES];
+    while stream.read(&mut sink).await? > 0 {}
+    Ok(())
 }

@@ -26,15 +26,10 @@ use hyper::body::Incoming;
 use tokio::io::{AsyncRead, AsyncWriteExt, ReadBuf};
 use tokio::time::timeout;
 
-use crate::server::connection::Connection;
-use crate::server::listener::close;
+use crate::server::connection::{Connection, close};
 
 /// How long a client that has sent more than its request may take to read the end of the response.
 const CLOSE_TIME_MAX: Duration = Duration::from_millis(500);
-
-/// Marks a response, in its extensions, whose body ends only when the client or the server stops.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Endless;
 
 /// Passes the response to a connection's first request from the router to the connection's task, if it is endless.
 ///

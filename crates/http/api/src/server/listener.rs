@@ -20,23 +20,23 @@ use hyper::server::conn::{http1, http2};
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tidings_tls::ServerTls;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tower::Service as _;
 use tracing::{debug, info, warn};
 
-use crate::access::callers::revoke_outdated_callers;
 use crate::app::{ApiShared, App};
 use crate::backend::Backend;
 use crate::config::{ApiConfig, HttpConfig};
 use crate::error::ApiError;
 use crate::protocol::peer_address::PeerAddress;
-use crate::protocol::trusted_proxies::identify_client;
-use crate::server::connection::{Connection, ConnectionSlot, Socket};
-use crate::server::endless_response::{self, Endless, Handover};
-use crate::server::router::{reject_connection, router};
+use crate::protocol::response::Endless;
+use crate::server::connection::{Connection, ConnectionSlot, Socket, close};
+use crate::server::endless_response::{self, Handover};
+use crate::server::revocation::revoke_outdated_callers;
+use crate::server::router::{identify_client, reject_connection, router};
 use crate::server::stalled_streams::{StallGuard, until_closed};
 
 /// Connections beyond the limit that get a response at the same time; further ones are closed without it.
@@ -46,8 +46,6 @@ const REJECTION_TIME_MAX: Duration = Duration::from_millis(500);
 
 /// How long the server discards the rest of a request that it has answered early, for example with 403.
 const LINGER_TIME_MAX: Duration = Duration::from_secs(2);
-/// Size of the buffer for that.
-const DISCARD_BYTES: usize = 16 << 10;
 
 /// Pause after a failed accept. It doubles up to the maximum.
 const ACCEPT_PAUSE_MIN: Duration = Duration::from_millis(10);
@@ -278,15 +276,6 @@ async fn respond_once(
     let connection = http1.serve_connection(TokioIo::new(stream), service);
     let stream = connection.without_shutdown().await?.io.into_inner();
     Ok(close(stream).await?)
-}
-
-/// Closes a connection whose request was not read completely. Otherwise the kernel would reset it, and the client
-/// would lose the response. The caller has to limit the time.
-pub(crate) async fn close(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<()> {
-    stream.shutdown().await?;
-    let mut sink = vec![0; DISCARD_BYTES];
-    while stream.read(&mut sink).await? > 0 {}
-    Ok(())
 }
 
 /// Begins a connection: performs the TLS handshake, if the port uses TLS. Also returns whether the client uses HTTP/2.

@@ -10,7 +10,9 @@
 //! Event streams and publishers of lines watch their caller themselves, because they end at a whole line.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::{Duration, SystemTime};
 
 use axum::body::Body;
 use axum::extract::Request;
@@ -18,11 +20,19 @@ use axum::response::Response;
 use bytes::Bytes;
 use http::StatusCode;
 use http_body::{Body as HttpBody, Frame, SizeHint};
+use tidings_event::Timestamp;
+use tokio::time::{MissedTickBehavior, interval};
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::access::caller::{Caller, Revocation};
+use crate::app::App;
+use crate::backend::Backend;
 use crate::error::ApiError;
+use crate::protocol::response::Endless;
 use crate::resources::publish::is_line_stream;
-use crate::server::endless_response::Endless;
+
+/// How often callers with open requests are checked.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Executes a request while the caller's token is valid and keeps its permissions.
 ///
@@ -103,6 +113,40 @@ impl HttpBody for RevocableBody {
 
     fn size_hint(&self) -> SizeHint {
         self.body.size_hint()
+    }
+}
+
+/// Ends the requests of callers that may no longer have them, until the server stops.
+pub(crate) async fn revoke_outdated_callers(app: Arc<App>) {
+    let mut checks = interval(CHECK_INTERVAL);
+    checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut asking: Option<AbortOnDropHandle<()>> = None;
+    loop {
+        tokio::select! {
+            _ = checks.tick() => {}
+            () = app.shutdown.begun() => return,
+        }
+        match &app.backend {
+            Backend::Server(timeline) => {
+                let now = Timestamp::from(SystemTime::now());
+                let view = timeline.state();
+                app.callers.revoke_outdated(&view, now);
+                app.jwt_callers.revoke_outdated(&**timeline, now);
+            }
+            Backend::Relay(upstream) => {
+                app.relay_callers.revoke_expired();
+                // In a task of its own, so that a silent server does not delay the expiry of tokens.
+                if asking.as_ref().is_none_or(|task| task.is_finished()) {
+                    let (app, upstream) = (Arc::clone(&app), Arc::clone(upstream));
+                    asking = Some(AbortOnDropHandle::new(tokio::spawn(async move {
+                        tokio::join!(
+                            app.relay_callers.revoke_outdated(&upstream),
+                            app.relay_applications.revoke_outdated(&upstream),
+                        );
+                    })));
+                }
+            }
+        }
     }
 }
 

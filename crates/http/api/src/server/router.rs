@@ -8,6 +8,7 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
+use http_body_util::BodyExt as _;
 use percent_encoding::percent_decode_str;
 use tidings_access::{Grants, Level, Right, Token};
 use tokio::time::sleep;
@@ -17,7 +18,6 @@ use crate::access::app_token::{AppRejection, AppToken};
 use crate::access::audit_log::{Act, AuditDetails};
 use crate::access::authorizer::{Action, Denied, Requirement, presented_token};
 use crate::access::caller::{Caller, Identity};
-use crate::access::callers::identify;
 use crate::access::denial_check::{check_has_state, depends_on_state};
 use crate::access::jwt_callers::explain_refusal;
 use crate::access::limits_by_address::{Caller as LimitedCaller, LimitsByAddress};
@@ -29,8 +29,8 @@ use crate::handling::forward::{forward, forward_streaming};
 use crate::handling::request_body::with_decoded_body;
 use crate::protocol::cors;
 use crate::protocol::peer_address::PeerAddress;
-use crate::resources::applications;
 use crate::resources::stream::{self, DisguisedStatus};
+use crate::resources::{applications, audit};
 use crate::server::revocation::until_revoked;
 use crate::server::routes::{NOMAD_STREAM_PATH, Route, SNAPSHOT_PATH, needs_server, table};
 
@@ -105,6 +105,33 @@ pub(crate) fn reject_connection<B>(
     response
 }
 
+/// Gives a request of a trusted proxy the address of its client. The request counts as one connection of that address
+/// until its response ends.
+pub(crate) async fn identify_client(
+    State(app): State<Arc<App>>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let http = &app.config.http;
+    let peer = request.extensions().get::<PeerAddress>().copied();
+    let client = peer.map(|peer| http.trusted_proxies.client(peer, request.headers()));
+    let Some(client) = client.filter(|client| Some(*client) != peer) else {
+        return next.run(request).await;
+    };
+    request.extensions_mut().insert(client);
+    let slot = match app.limits_by_address.connect(client, http) {
+        Ok(slot) => slot,
+        Err(error) => return reject_connection(&app, &request, error),
+    };
+    next.run(request).await.map(|body| {
+        Body::new(body.map_err(move |error| {
+            // The body owns the slot.
+            let _ = &slot;
+            error
+        }))
+    })
+}
+
 impl Gate {
     /// Passes an authorized request to its handler, or, on a relay, to a server.
     async fn respond(&self, path: &str, request: Request, next: Next) -> Response {
@@ -118,7 +145,7 @@ impl Gate {
                     let accessor = response.extensions().get::<DeniedAccessor>();
                     let accessor = accessor.map_or(String::new(), |it| it.0.clone());
                     let result = (response.status(), None);
-                    (app.audit_log.record(app, act, accessor, false, result)).await;
+                    audit::record(app, act, accessor, false, result).await;
                 }
                 return *response;
             }
@@ -139,7 +166,7 @@ impl Gate {
         if let Some(act) = act.filter(|_| matches!(app.backend, Backend::Server(_))) {
             let accessor = caller.identity().accessor.clone();
             let result = (status, response.extensions_mut().remove::<AuditDetails>());
-            app.audit_log.record(app, act, accessor, true, result).await;
+            audit::record(app, act, accessor, true, result).await;
         }
         // Fails closed: a handler that has not limited the events to those of the caller sends nothing.
         let is_error = status.is_client_error() || status.is_server_error();
@@ -359,7 +386,7 @@ impl Gate {
     /// Finds the owner of a bearer token.
     async fn identify(&self, presented: &[u8]) -> Result<Arc<Identity>, ApiError> {
         match &self.app.backend {
-            Backend::Server(timeline) => identify(&self.app, &**timeline, presented).await,
+            Backend::Server(timeline) => self.app.identify(&**timeline, presented).await,
             Backend::Relay(upstream) => {
                 let found = self.app.relay_callers.find(upstream, presented).await;
                 found.map_err(|error| explain_refusal(error, presented, SystemTime::now().into()))

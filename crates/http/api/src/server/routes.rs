@@ -5,9 +5,9 @@ use axum::response::Response;
 use axum::routing::{MethodRouter, delete, get, post, put};
 use http::{HeaderMap, Method, Uri};
 
-use crate::access::audit_log::{self, DENIED_PATH};
 use crate::access::authorizer::Action;
 use crate::app::App;
+use crate::resources::audit::{self, DENIED_PATH};
 use crate::resources::{
     applications, catalog, counters, gluster, history, issuers, metrics, nomad_api, policies,
     publish, reporters, servers, snapshot, state, status, stream, tokens, user_events, webhooks,
@@ -181,7 +181,7 @@ pub(crate) fn table() -> Vec<Route> {
             || delete(tokens::revoke),
         ),
         route(Method::POST, DENIED_PATH, Action::CheckTokens, || {
-            post(audit_log::record_denied)
+            post(audit::record_denied)
         }),
         route(Method::GET, "/v1/policies", Action::ReadAccess, || {
             get(policies::list)

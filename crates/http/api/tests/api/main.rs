@@ -15,6 +15,7 @@ mod gzip;
 mod history;
 mod history_chain;
 mod issuers;
+mod layers;
 mod limits;
 mod memory_timeline;
 mod moments;

@@ -24,5 +24,5 @@ pub(crate) use count::count;
 pub(crate) use diff::diff;
 pub(crate) use page::page;
 pub(crate) use parameters::parse_timeout;
-pub(crate) use questions::{QuestionSlots, ask};
+pub(crate) use questions::ask;
 pub(crate) use rates::rates;

@@ -7,12 +7,12 @@ use serde_json::value::RawValue;
 use tidings_event::{from_cloudevent, from_cloudevent_batch, push_json_string};
 
 use super::json::publish_transaction;
-use super::media_type;
 use super::published::Published;
 use crate::access::caller::Caller;
 use crate::app::App;
 use crate::error::ApiError;
 use crate::handling::request_body::read_body;
+use crate::protocol::media_type::media_type;
 
 /// Prefix of the headers with attributes.
 const PREFIX: &str = "ce-";

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
-use http::{HeaderMap, Method, StatusCode, header};
+use http::{Method, StatusCode};
 use tidings_access::{Level, Right};
 
 use crate::access::caller::Caller;
@@ -19,6 +19,7 @@ use crate::app::App;
 use crate::backend::Backend;
 use crate::error::{ApiError, excerpt};
 use crate::handling::forward::forward_numbered;
+use crate::protocol::media_type::media_type;
 use crate::protocol::sequence_header::parse_sequence_header;
 pub(crate) use json::publish_transaction;
 
@@ -82,20 +83,6 @@ pub(crate) async fn publish(
         other => return Err(unsupported_type(other)),
     };
     Ok(published.into_response())
-}
-
-/// The media type in lower case and without parameters. There is no default, because `curl --data` and similar
-/// clients send a wrong one unless configured otherwise.
-fn media_type(headers: &HeaderMap) -> Option<String> {
-    let value = headers.get(header::CONTENT_TYPE)?.to_str().ok()?;
-    Some(
-        value
-            .split(';')
-            .next()
-            .unwrap_or_default()
-            .trim()
-            .to_ascii_lowercase(),
-    )
 }
 
 fn unsupported_type(found: Option<&str>) -> ApiError {

@@ -1,0 +1,52 @@
+//! The limit on concurrent questions about the history.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use crate::error::ApiError;
+
+/// A question that may take longer than this counts as long. Short ones never wait for long ones.
+const SHORT_TIME_MAX: Duration = Duration::from_secs(1);
+/// Concurrent questions of each kind. Each needs up to about 20 MiB, and most need less than one.
+const SHORT_QUESTIONS_MAX: usize = 4;
+const LONG_QUESTIONS_MAX: usize = 6;
+/// How long a question waits for others to end.
+const WAIT_MAX: Duration = Duration::from_secs(20);
+
+/// Limits how many questions run at the same time.
+#[derive(Debug)]
+pub(crate) struct QuestionSlots {
+    short: Arc<Semaphore>,
+    long: Arc<Semaphore>,
+}
+
+impl Default for QuestionSlots {
+    fn default() -> QuestionSlots {
+        QuestionSlots {
+            short: Arc::new(Semaphore::new(SHORT_QUESTIONS_MAX)),
+            long: Arc::new(Semaphore::new(LONG_QUESTIONS_MAX)),
+        }
+    }
+}
+
+impl QuestionSlots {
+    /// Waits for a slot for a question that may take `time_max`.
+    pub(crate) async fn acquire(
+        &self,
+        time_max: Duration,
+    ) -> Result<OwnedSemaphorePermit, ApiError> {
+        let slots = match time_max <= SHORT_TIME_MAX {
+            true => &self.short,
+            false => &self.long,
+        };
+        match tokio::time::timeout(WAIT_MAX, Arc::clone(slots).acquire_owned()).await {
+            Ok(Ok(slot)) => Ok(slot),
+            // The semaphores are never closed.
+            Ok(Err(_)) | Err(_) => Err(ApiError::overloaded(
+                "too many questions about the history are running: ask again later, or ask another server",
+            )),
+        }
+    }
+}
