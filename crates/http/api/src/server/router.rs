@@ -42,7 +42,7 @@ pub(crate) fn router(app: &Arc<App>) -> Router {
 fn add_routes(app: &Arc<App>, mut router: Router<Arc<App>>) -> Router {
     let table = table();
     for route in &table {
-        router = router.route(route.path, (route.handler)());
+        router = router.route(route.path, route.handler.clone());
     }
     let gate = Gate {
         app: Arc::clone(app),

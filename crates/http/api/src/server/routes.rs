@@ -1,8 +1,11 @@
+//! The table of all routes: method, path, the action that a caller must be permitted, and the handler.
+
 use std::sync::Arc;
 
 use axum::body::Body;
+use axum::handler::Handler;
 use axum::response::Response;
-use axum::routing::{MethodRouter, delete, get, post, put};
+use axum::routing::{self, MethodRouter};
 use http::{HeaderMap, Method, Uri};
 
 use crate::access::authorizer::Action;
@@ -24,9 +27,34 @@ pub(crate) struct Route {
     pub(crate) method: Method,
     pub(crate) path: &'static str,
     pub(crate) action: Action,
-    pub(crate) handler: fn() -> MethodRouter<Arc<App>>,
+    pub(crate) handler: MethodRouter<Arc<App>>,
     /// Whether a relay forwards its requests to a server.
     pub(crate) needs_server: bool,
+}
+
+impl Route {
+    fn new(
+        method: Method,
+        path: &'static str,
+        action: Action,
+        handler: MethodRouter<Arc<App>>,
+    ) -> Route {
+        Route {
+            method,
+            path,
+            action,
+            handler,
+            needs_server: true,
+        }
+    }
+
+    /// Every agent handles the route itself, even without a timeline.
+    fn local(self) -> Route {
+        Route {
+            needs_server: false,
+            ..self
+        }
+    }
 }
 
 /// Whether only a server can handle the path, a pattern of these routes.
@@ -35,390 +63,127 @@ pub(crate) fn needs_server(routes: &[Route], path: &str) -> bool {
     routes.any(|route| route.path == path && route.needs_server)
 }
 
-/// All routes.
+/// All routes, one on each line.
+#[rustfmt::skip]
 pub(crate) fn table() -> Vec<Route> {
-    let route = |method, path, action, handler| Route {
-        method,
-        path,
-        action,
-        handler,
-        needs_server: true,
-    };
-    // Routes that every agent handles itself, even without a timeline.
-    let local = |method, path, action, handler| Route {
-        needs_server: false,
-        ..route(method, path, action, handler)
-    };
+    use Action::*;
     let mut routes = vec![
-        local(Method::GET, "/", Action::ReadPage, || get(page)),
-        local(Method::GET, "/page.js", Action::ReadPage, || get(page)),
-        local(Method::GET, "/page.css", Action::ReadPage, || get(page)),
-        local(Method::GET, "/icon.svg", Action::ReadPage, || get(page)),
-        local(Method::GET, NOMAD_STREAM_PATH, Action::ReadEvents, || {
-            get(stream::event_stream)
-        }),
-        local(Method::GET, "/v1/events", Action::ReadEventsSocket, || {
-            get(stream::events_websocket)
-        }),
-        local(Method::POST, "/v1/events", Action::WriteEvents, || {
-            post(publish::publish)
-        }),
-        route(
-            Method::GET,
-            "/v1/events/{index}/reporters",
-            Action::ReadStatus,
-            || get(reporters::get),
-        ),
-        local(
-            Method::PUT,
-            "/v1/event/fire/{name}",
-            Action::WriteEvents,
-            || put(user_events::fire),
-        ),
-        local(Method::GET, "/v1/event/list", Action::ReadEvents, || {
-            get(user_events::list)
-        }),
-        local(Method::GET, "/v1/peers", Action::ReadStatus, || {
-            get(gluster::rest::peers)
-        }),
-        local(Method::POST, "/v1/listen", Action::WriteEvents, || {
-            post(gluster::rest::listen)
-        }),
-        route(Method::GET, "/v1/state", Action::ReadState, || {
-            get(state::topics::list)
-        }),
-        route(Method::GET, "/v1/state/{topic}", Action::ReadState, || {
-            get(state::at::list)
-        }),
-        route(
-            Method::GET,
-            "/v1/state/{topic}/{*key}",
-            Action::ReadState,
-            || get(state::at::get),
-        ),
-        route(
-            Method::PUT,
-            "/v1/state/{topic}/{*key}",
-            Action::WriteState,
-            || put(state::entries::put),
-        ),
-        route(
-            Method::DELETE,
-            "/v1/state/{topic}/{*key}",
-            Action::WriteState,
-            || delete(state::entries::delete),
-        ),
-        route(Method::GET, "/v1/catalog", Action::ReadCatalog, || {
-            get(catalog::list)
-        }),
-        route(
-            Method::GET,
-            "/v1/catalog/{topic}/{type}",
-            Action::ReadCatalog,
-            || get(catalog::get),
-        ),
-        route(
-            Method::PUT,
-            "/v1/catalog/{topic}/{type}",
-            Action::ChangeCatalog,
-            || put(catalog::put),
-        ),
-        route(
-            Method::DELETE,
-            "/v1/catalog/{topic}/{type}",
-            Action::ChangeCatalog,
-            || delete(catalog::delete),
-        ),
-        route(Method::GET, "/v1/servers", Action::ReadServers, || {
-            get(servers::list)
-        }),
-        route(Method::GET, "/v1/addresses", Action::ReadOwn, || {
-            get(servers::addresses)
-        }),
-        route(
-            Method::POST,
-            "/v1/servers/transfer-leader",
-            Action::ChangeServers,
-            || post(servers::transfer_leader),
-        ),
-        route(
-            Method::POST,
-            "/v1/servers/{name}/promote",
-            Action::ChangeServers,
-            || post(servers::promote),
-        ),
-        route(
-            Method::DELETE,
-            "/v1/servers/{name}",
-            Action::ChangeServers,
-            || delete(servers::remove),
-        ),
-        local(Method::GET, "/v1/tokens/self", Action::ReadOwn, || {
-            get(tokens::own)
-        }),
-        route(Method::GET, "/v1/tokens", Action::ReadAccess, || {
-            get(tokens::list)
-        }),
-        route(Method::POST, "/v1/tokens", Action::ChangeAccess, || {
-            post(tokens::create)
-        }),
-        route(
-            Method::POST,
-            "/v1/tokens/check",
-            Action::CheckTokens,
-            || post(tokens::check),
-        ),
-        route(
-            Method::GET,
-            "/v1/tokens/{accessor}",
-            Action::ReadAccess,
-            || get(tokens::get),
-        ),
-        route(
-            Method::DELETE,
-            "/v1/tokens/{accessor}",
-            Action::ChangeAccess,
-            || delete(tokens::revoke),
-        ),
-        route(Method::POST, DENIED_PATH, Action::CheckTokens, || {
-            post(audit::record_denied)
-        }),
-        route(Method::GET, "/v1/policies", Action::ReadAccess, || {
-            get(policies::list)
-        }),
-        route(
-            Method::GET,
-            "/v1/policies/{name}",
-            Action::ReadAccess,
-            || get(policies::get),
-        ),
-        route(
-            Method::PUT,
-            "/v1/policies/{name}",
-            Action::ChangeAccess,
-            || put(policies::put),
-        ),
-        route(
-            Method::DELETE,
-            "/v1/policies/{name}",
-            Action::ChangeAccess,
-            || delete(policies::delete),
-        ),
-        route(Method::GET, "/v1/issuers", Action::ReadAccess, || {
-            get(issuers::list)
-        }),
-        route(
-            Method::GET,
-            "/v1/issuers/{name}",
-            Action::ReadAccess,
-            || get(issuers::get),
-        ),
-        route(
-            Method::PUT,
-            "/v1/issuers/{name}",
-            Action::ChangeAccess,
-            || put(issuers::put),
-        ),
-        route(
-            Method::DELETE,
-            "/v1/issuers/{name}",
-            Action::ChangeAccess,
-            || delete(issuers::delete),
-        ),
-        route(Method::GET, "/v1/apps", Action::ReadAccess, || {
-            get(applications::list)
-        }),
-        route(Method::PUT, "/v1/apps/{id}", Action::ChangeAccess, || {
-            put(applications::put)
-        }),
-        route(
-            Method::DELETE,
-            "/v1/apps/{id}",
-            Action::ChangeAccess,
-            || delete(applications::delete),
-        ),
-        route(
-            Method::POST,
-            "/v1/apps/{id}/check",
-            Action::CheckTokens,
-            || post(applications::check),
-        ),
-        route(Method::GET, "/v1/webhooks", Action::ReadWebhooks, || {
-            get(webhooks::list)
-        }),
-        route(
-            Method::GET,
-            "/v1/webhooks/{name}",
-            Action::ReadWebhooks,
-            || get(webhooks::get),
-        ),
-        route(
-            Method::PUT,
-            "/v1/webhooks/{name}",
-            Action::ChangeWebhooks,
-            || put(webhooks::put),
-        ),
-        route(
-            Method::DELETE,
-            "/v1/webhooks/{name}",
-            Action::ChangeWebhooks,
-            || delete(webhooks::delete),
-        ),
-        route(
-            Method::POST,
-            "/v1/webhooks/{name}/test",
-            Action::ChangeWebhooks,
-            || post(webhooks::test),
-        ),
-        route(
-            Method::GET,
-            "/v1/webhooks/{name}/attempts",
-            Action::ReadWebhooks,
-            || get(webhooks::attempts),
-        ),
-        route(
-            Method::GET,
-            "/v1/webhooks/{name}/attempts/{id}",
-            Action::ReadWebhooks,
-            || get(webhooks::attempt),
-        ),
-        route(
-            Method::POST,
-            "/v1/webhooks/{name}/attempts/{id}/resend",
-            Action::ChangeWebhooks,
-            || post(webhooks::resend_attempt),
-        ),
-        route(
-            Method::GET,
-            "/v1/webhooks/{name}/dead",
-            Action::ReadWebhooks,
-            || get(webhooks::dead_letters),
-        ),
-        route(
-            Method::DELETE,
-            "/v1/webhooks/{name}/dead",
-            Action::ChangeWebhooks,
-            || delete(webhooks::drop_dead_letters),
-        ),
-        route(
-            Method::POST,
-            "/v1/webhooks/{name}/dead/retry",
-            Action::ChangeWebhooks,
-            || post(webhooks::retry_dead_letters),
-        ),
-        route(Method::GET, "/v1/deliveries", Action::ReadWebhooks, || {
-            get(webhooks::deliveries)
-        }),
-        route(Method::GET, "/v1/counters", Action::ReadWebhooks, || {
-            get(counters::list)
-        }),
-        route(
-            Method::GET,
-            "/v1/counters/{name}",
-            Action::ReadWebhooks,
-            || get(counters::get),
-        ),
-        route(
-            Method::PUT,
-            "/v1/counters/{name}",
-            Action::ChangeWebhooks,
-            || put(counters::put),
-        ),
-        route(
-            Method::DELETE,
-            "/v1/counters/{name}",
-            Action::ChangeWebhooks,
-            || delete(counters::delete),
-        ),
-        route(
-            Method::GET,
-            "/v1/gluster/settings",
-            // The handler checks the rights.
-            Action::ReadOwn,
-            || get(gluster::settings::get),
-        ),
-        route(
-            Method::PUT,
-            "/v1/gluster/settings",
-            Action::ChangeServers,
-            || put(gluster::settings::put),
-        ),
-        route(Method::GET, "/v1/history", Action::ReadEvents, || {
-            get(history::page)
-        }),
-        route(Method::GET, "/v1/history/count", Action::ReadEvents, || {
-            get(history::count)
-        }),
-        route(Method::GET, "/v1/history/diff", Action::ReadEvents, || {
-            get(history::diff)
-        }),
-        route(Method::GET, "/v1/history/rates", Action::ReadEvents, || {
-            get(history::rates)
-        }),
-        route(
-            Method::GET,
-            "/v1/history/digests",
-            Action::ReadServers,
-            || get(history::digests::digests),
-        ),
-        route(Method::GET, "/v1/history/head", Action::ReadServers, || {
-            get(history::chain::head)
-        }),
-        route(
-            Method::POST,
-            "/v1/history/head",
-            Action::ChangeServers,
-            || post(history::chain::seal),
-        ),
-        route(
-            Method::GET,
-            "/v1/history/chain",
-            Action::ReadServers,
-            || get(history::chain::links),
-        ),
-        route(Method::GET, SNAPSHOT_PATH, Action::TransferSnapshot, || {
-            get(snapshot::save)
-        }),
-        route(
-            Method::POST,
-            SNAPSHOT_PATH,
-            Action::TransferSnapshot,
-            || post(snapshot::restore),
-        ),
-        local(Method::GET, "/v1/status", Action::ReadOwn, || {
-            get(status::status)
-        }),
-        local(Method::GET, "/v1/health/live", Action::ReadHealth, || {
-            get(status::live)
-        }),
-        local(Method::GET, "/v1/health/ready", Action::ReadHealth, || {
-            get(status::ready)
-        }),
-        local(
-            Method::GET,
-            "/v1/health/gluster",
-            Action::ReadHealth,
-            || get(gluster::rest::health),
-        ),
-        local(Method::GET, "/v1/metrics", Action::ReadStatus, || {
-            get(metrics::metrics)
-        }),
-        local(
-            Method::GET,
-            "/v1/openapi.json",
-            Action::ReadDescription,
-            || get(status::description),
-        ),
-        route(Method::GET, "/v1/agent/self", Action::ReadOwn, || {
-            get(nomad_api::agent)
-        }),
+        get("/", ReadPage, page).local(),
+        get("/page.js", ReadPage, page).local(),
+        get("/page.css", ReadPage, page).local(),
+        get("/icon.svg", ReadPage, page).local(),
+        get(NOMAD_STREAM_PATH, ReadEvents, stream::event_stream).local(),
+        get("/v1/events", ReadEventsSocket, stream::events_websocket).local(),
+        post("/v1/events", WriteEvents, publish::publish).local(),
+        get("/v1/events/{index}/reporters", ReadStatus, reporters::get),
+        put("/v1/event/fire/{name}", WriteEvents, user_events::fire).local(),
+        get("/v1/event/list", ReadEvents, user_events::list).local(),
+        get("/v1/peers", ReadStatus, gluster::rest::peers).local(),
+        post("/v1/listen", WriteEvents, gluster::rest::listen).local(),
+        get("/v1/state", ReadState, state::topics::list),
+        get("/v1/state/{topic}", ReadState, state::at::list),
+        get("/v1/state/{topic}/{*key}", ReadState, state::at::get),
+        put("/v1/state/{topic}/{*key}", WriteState, state::entries::put),
+        delete("/v1/state/{topic}/{*key}", WriteState, state::entries::delete),
+        get("/v1/catalog", ReadCatalog, catalog::list),
+        get("/v1/catalog/{topic}/{type}", ReadCatalog, catalog::get),
+        put("/v1/catalog/{topic}/{type}", ChangeCatalog, catalog::put),
+        delete("/v1/catalog/{topic}/{type}", ChangeCatalog, catalog::delete),
+        get("/v1/servers", ReadServers, servers::list),
+        get("/v1/addresses", ReadOwn, servers::addresses),
+        post("/v1/servers/transfer-leader", ChangeServers, servers::transfer_leader),
+        post("/v1/servers/{name}/promote", ChangeServers, servers::promote),
+        delete("/v1/servers/{name}", ChangeServers, servers::remove),
+        get("/v1/tokens/self", ReadOwn, tokens::own).local(),
+        get("/v1/tokens", ReadAccess, tokens::list),
+        post("/v1/tokens", ChangeAccess, tokens::create),
+        post("/v1/tokens/check", CheckTokens, tokens::check),
+        get("/v1/tokens/{accessor}", ReadAccess, tokens::get),
+        delete("/v1/tokens/{accessor}", ChangeAccess, tokens::revoke),
+        post(DENIED_PATH, CheckTokens, audit::record_denied),
+        get("/v1/policies", ReadAccess, policies::list),
+        get("/v1/policies/{name}", ReadAccess, policies::get),
+        put("/v1/policies/{name}", ChangeAccess, policies::put),
+        delete("/v1/policies/{name}", ChangeAccess, policies::delete),
+        get("/v1/issuers", ReadAccess, issuers::list),
+        get("/v1/issuers/{name}", ReadAccess, issuers::get),
+        put("/v1/issuers/{name}", ChangeAccess, issuers::put),
+        delete("/v1/issuers/{name}", ChangeAccess, issuers::delete),
+        get("/v1/apps", ReadAccess, applications::list),
+        put("/v1/apps/{id}", ChangeAccess, applications::put),
+        delete("/v1/apps/{id}", ChangeAccess, applications::delete),
+        post("/v1/apps/{id}/check", CheckTokens, applications::check),
+        get("/v1/webhooks", ReadWebhooks, webhooks::list),
+        get("/v1/webhooks/{name}", ReadWebhooks, webhooks::get),
+        put("/v1/webhooks/{name}", ChangeWebhooks, webhooks::put),
+        delete("/v1/webhooks/{name}", ChangeWebhooks, webhooks::delete),
+        post("/v1/webhooks/{name}/test", ChangeWebhooks, webhooks::test),
+        get("/v1/webhooks/{name}/attempts", ReadWebhooks, webhooks::attempts),
+        get("/v1/webhooks/{name}/attempts/{id}", ReadWebhooks, webhooks::attempt),
+        post("/v1/webhooks/{name}/attempts/{id}/resend", ChangeWebhooks, webhooks::resend_attempt),
+        get("/v1/webhooks/{name}/dead", ReadWebhooks, webhooks::dead_letters),
+        delete("/v1/webhooks/{name}/dead", ChangeWebhooks, webhooks::drop_dead_letters),
+        post("/v1/webhooks/{name}/dead/retry", ChangeWebhooks, webhooks::retry_dead_letters),
+        get("/v1/deliveries", ReadWebhooks, webhooks::deliveries),
+        get("/v1/counters", ReadWebhooks, counters::list),
+        get("/v1/counters/{name}", ReadWebhooks, counters::get),
+        put("/v1/counters/{name}", ChangeWebhooks, counters::put),
+        delete("/v1/counters/{name}", ChangeWebhooks, counters::delete),
+        // The handler checks the rights.
+        get("/v1/gluster/settings", ReadOwn, gluster::settings::get),
+        put("/v1/gluster/settings", ChangeServers, gluster::settings::put),
+        get("/v1/history", ReadEvents, history::page),
+        get("/v1/history/count", ReadEvents, history::count),
+        get("/v1/history/diff", ReadEvents, history::diff),
+        get("/v1/history/rates", ReadEvents, history::rates),
+        get("/v1/history/digests", ReadServers, history::digests::digests),
+        get("/v1/history/head", ReadServers, history::chain::head),
+        post("/v1/history/head", ChangeServers, history::chain::seal),
+        get("/v1/history/chain", ReadServers, history::chain::links),
+        get(SNAPSHOT_PATH, TransferSnapshot, snapshot::save),
+        post(SNAPSHOT_PATH, TransferSnapshot, snapshot::restore),
+        get("/v1/status", ReadOwn, status::status).local(),
+        get("/v1/health/live", ReadHealth, status::live).local(),
+        get("/v1/health/ready", ReadHealth, status::ready).local(),
+        get("/v1/health/gluster", ReadHealth, gluster::rest::health).local(),
+        get("/v1/metrics", ReadStatus, metrics::metrics).local(),
+        get("/v1/openapi.json", ReadDescription, status::description).local(),
+        get("/v1/agent/self", ReadOwn, nomad_api::agent),
     ];
-    routes.extend(nomad_api::ENDPOINTS.iter().map(|endpoint| {
-        route(Method::GET, endpoint.path, Action::ReadState, || {
-            get(nomad_api::read)
-        })
-    }));
+    routes.extend(nomad_api::ENDPOINTS.iter().map(|endpoint| get(endpoint.path, ReadState, nomad_api::read)));
     routes
+}
+
+fn get<T: 'static>(
+    path: &'static str,
+    action: Action,
+    handler: impl Handler<T, Arc<App>>,
+) -> Route {
+    Route::new(Method::GET, path, action, routing::get(handler))
+}
+
+fn put<T: 'static>(
+    path: &'static str,
+    action: Action,
+    handler: impl Handler<T, Arc<App>>,
+) -> Route {
+    Route::new(Method::PUT, path, action, routing::put(handler))
+}
+
+fn post<T: 'static>(
+    path: &'static str,
+    action: Action,
+    handler: impl Handler<T, Arc<App>>,
+) -> Route {
+    Route::new(Method::POST, path, action, routing::post(handler))
+}
+
+fn delete<T: 'static>(
+    path: &'static str,
+    action: Action,
+    handler: impl Handler<T, Arc<App>>,
+) -> Route {
+    Route::new(Method::DELETE, path, action, routing::delete(handler))
 }
 
 /// `GET /` and the files of the web page.
