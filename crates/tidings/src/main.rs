@@ -5,79 +5,38 @@
 //! `server recover` and `snapshot inspect` can work on files alone. If started as `serf` or `gluster-eventsapi`, the program behaves like
 //! the original command of that name.
 
-mod agent;
-mod agent_message;
-mod answer_notes;
-mod app;
-mod banner;
-mod catalog;
+mod access;
+mod agents;
 mod cli;
-mod completions;
-mod config_check;
-mod confirmation;
-mod connection;
-mod count;
-mod counter;
-mod deliveries;
-mod description_file;
-mod diff;
-mod emit;
-mod event_file;
-mod event_formatter;
+mod events;
 mod failure;
 mod gluster;
-mod history;
-mod interrupt;
-mod issuer;
-mod listen;
-mod local_time;
 mod logs;
-mod man;
-mod moment;
-#[cfg(target_os = "linux")]
-mod orphan_reaper;
-mod output;
-mod policy;
-mod printable;
-#[cfg(target_os = "linux")]
-mod program_memory;
-mod publish;
-mod publish_lines;
+mod options;
+mod process;
+mod program;
 mod random_key;
-mod rebuild;
-mod reporters;
-mod search_progress;
-mod selection;
 mod serf;
-mod server;
-mod snapshot;
-mod start;
-mod state;
-mod stated_severity;
-mod status;
-mod stream;
-mod table;
-mod time_span;
-mod tls;
-mod token;
-mod top;
-mod verify;
-mod verify_cluster;
-mod verify_history;
-mod version;
-mod webhook;
+mod sinks;
+mod terminal;
 
 use std::ffi::OsString;
 use std::future::Future;
 use std::process::ExitCode;
 
+use crate::access::{app, issuer, policy, tls, token};
+use crate::agents::{agent, config_check, rebuild, server, snapshot, status, verify};
 use crate::cli::{Cli, ConfigVerb, Verb};
+use crate::events::{catalog, count, diff, emit, history, publish, reporters, state, stream, top};
+use crate::program::{completions, man, version};
+use crate::sinks::{counter, deliveries, listen, webhook};
 use anyhow::Context as _;
 
 fn main() -> ExitCode {
     #[cfg(target_os = "linux")]
     if std::process::id() == 1 {
-        return orphan_reaper::run(run_arguments).unwrap_or_else(|error| failure::report(&error));
+        return process::orphan_reaper::run(run_arguments)
+            .unwrap_or_else(|error| failure::report(&error));
     }
     run_arguments()
 }
@@ -125,10 +84,10 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         Verb::App(verb) => block_on(app::run(verb, connection.client()?)),
         Verb::Snapshot(verb) => block_on(snapshot::run(verb, connection)),
         Verb::Verify(args) if args.cluster => {
-            block_on(verify_cluster::run(args, connection.client()?))
+            block_on(verify::cluster::run(args, connection.client()?))
         }
         Verb::Verify(args) if args.head || args.against.is_some() => {
-            block_on(verify_history::run(args, || connection.client()))
+            block_on(verify::history::run(args, || connection.client()))
         }
         Verb::Verify(args) => verify::run(&args),
         Verb::Rebuild(args) => rebuild::run(&args),

@@ -25,89 +25,56 @@
 //!
 //! Addresses can begin with `https://`. [`TlsConfig`] has the CA certificates to trust, and the client's certificate.
 
-mod access;
-mod addresses;
-mod applications;
-mod attempt_time;
 mod backoff;
-mod catalog;
-mod client;
+mod cluster;
 mod config;
-mod count;
-mod counters;
-mod described_event;
-mod diff;
-mod digests;
-mod discovery;
-mod discovery_schedule;
-mod emitter;
 mod error;
-mod event_pages;
-mod frame_line;
-mod gluster;
-mod health;
-mod history;
-mod history_chain;
-mod history_reader;
-mod http_clients;
-mod item_pages;
 mod lines;
-mod moment;
-mod pass;
-mod publish;
-mod publish_stream;
-mod selection;
-mod servers;
-mod snapshot;
+mod management;
+mod past;
+mod publishing;
 mod state;
-mod state_at;
-mod state_list;
-mod state_watch;
-mod status;
-mod stream;
-mod stream_request;
+mod streaming;
 mod tls;
-mod tls_failure;
-mod transaction;
-mod webhooks;
+mod transport;
 
 pub use backoff::Backoff;
-pub use client::Client;
+pub use cluster::digests::{DamagedFrame, DigestRequest, Digests};
+pub use cluster::health::Health;
+pub use cluster::history_chain::{HistoryHead, HistoryLink, HistoryLinks};
+pub use cluster::servers::{Server, Servers, ServersChanged};
+pub use cluster::snapshot::{SaveFreshness, SaveRequest, SnapshotPieces, StateRestored};
+pub use cluster::status::Status;
 pub use config::{ClientConfig, DEFAULT_ADDRESS, Token};
-pub use count::{CountGroup, CountRequest, CountStep, Counts};
-pub use described_event::DescribedEvent;
-pub use diff::{ChangeKind, Diff, DiffRequest, FieldChange, ObjectVersion};
-pub use digests::{DamagedFrame, DigestRequest, Digests};
-pub use emitter::{EmitError, Emitter};
+pub use error::tls_failure::TlsFailure;
 pub use error::{ClientError, ConfigError, TransportCause, Tried};
-pub use event_pages::{EventPage, EventPages, EventsRequest};
-pub use frame_line::FrameLine;
-pub use health::Health;
-pub use history::{HistoryPage, HistoryPlace, HistoryRates, HistoryRequest};
-pub use history_chain::{HistoryHead, HistoryLink, HistoryLinks};
 pub use lines::LINE_BYTES_MAX;
-pub use moment::Moment;
-pub use pass::{PassedAnswer, PassedRequest};
-pub use publish::Published;
-pub use publish_stream::{
+pub use past::count::{CountGroup, CountRequest, CountStep, Counts};
+pub use past::diff::{ChangeKind, Diff, DiffRequest, FieldChange, ObjectVersion};
+pub use past::event_pages::{EventPage, EventPages, EventsRequest};
+pub use past::history::{HistoryPage, HistoryPlace, HistoryRates, HistoryRequest};
+pub use past::moment::Moment;
+pub use past::selection::{SearchProgress, Selection};
+pub use publishing::emitter::{EmitError, Emitter};
+pub use publishing::publish::Published;
+pub use publishing::publish_stream::{
     Acknowledgement, Acknowledgements, PublishStreamConfig, Refused, SenderNumbers, StreamClosed,
     TransactionSender,
 };
+pub use publishing::transaction::{Transaction, TransactionError};
 pub use reqwest::Url;
-pub use selection::{SearchProgress, Selection};
-pub use servers::{Server, Servers, ServersChanged};
-pub use snapshot::{SaveFreshness, SaveRequest, SnapshotPieces, StateRestored};
-pub use state::{Entry, PutOptions};
-pub use state_at::{PastStatePage, PastStatePages};
-pub use state_list::{ListRequest, StatePage, StatePages, StateTopic};
-pub use state_watch::{StateView, StateWatch};
-pub use status::Status;
-pub use stream::{EventStream, StreamEvent};
-pub use stream_request::{From, StreamRequest};
+pub use state::at::{PastStatePage, PastStatePages};
+pub use state::entry::{Entry, PutOptions};
+pub use state::list::{ListRequest, StatePage, StatePages, StateTopic};
+pub use state::watch::{StateView, StateWatch};
+pub use streaming::described_event::DescribedEvent;
+pub use streaming::frame_line::FrameLine;
+pub use streaming::stream::{EventStream, StreamEvent};
+pub use streaming::stream_request::{From, StreamRequest};
 pub use tidings_event::{Description, Severity};
 pub use tls::TlsConfig;
-pub use tls_failure::TlsFailure;
-pub use transaction::{Transaction, TransactionError};
+pub use transport::client::Client;
+pub use transport::pass::{PassedAnswer, PassedRequest};
 
 /// Compiles the examples of the README as tests.
 #[cfg(doctest)]

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use console::measure_text_width;
 use serde_json::Value;
 
-use crate::printable::printable;
+use crate::terminal::printable::printable;
 
 /// Exit code if the check failed on all nodes. gluster: eventsapiconf.py
 const NO_NODE_OK: u8 = 3;

@@ -9,7 +9,7 @@ use tidings_gluster::{EventPattern, LogLevel, RateLimit, Settings, SettingsChang
 use crate::gluster::node::health;
 use crate::gluster::report::{json_envelope, settings_table};
 use crate::gluster::verb::{Failure, JsonArgs};
-use crate::printable::printable;
+use crate::terminal::printable::printable;
 
 const LOG_LEVEL: &str = "log-level";
 const PORT: &str = "port";

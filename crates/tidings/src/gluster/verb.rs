@@ -16,7 +16,7 @@ use crate::gluster::report::{Check, NodeStatus, json_envelope, status_json, stat
 use crate::gluster::settings::{
     self, GetArgs, LimitArgs, ListenerAction, PatternArgs, ResetArgs, SetArgs, TagArgs,
 };
-use crate::output::{self, Format};
+use crate::terminal::output::{self, Format};
 
 /// How many names to try for a new webhook.
 const NAMES_MAX: u32 = 10;

@@ -18,9 +18,9 @@ use tidings_event::Timestamp;
 use tidings_logs::{Collector, CollectorStatus, Config, LogLevel, Sidecar};
 use tokio::task::LocalSet;
 
-use crate::interrupt::Interrupt;
-use crate::output::{self, Format, OutputArgs};
-use crate::printable::printable;
+use crate::process::interrupt::Interrupt;
+use crate::terminal::output::{self, Format, OutputArgs};
+use crate::terminal::printable::printable;
 use args::CollectArgs;
 
 /// Verbs for the logs of tasks.

@@ -9,9 +9,9 @@ use tidings_event::Timestamp;
 use tidings_logs::direct::ShipperStatus;
 use tidings_logs::{CollectorStatus, FileChange, Imported, Plan};
 
-use crate::output::pluralize;
-use crate::printable::printable;
-use crate::table::table;
+use crate::terminal::output::pluralize;
+use crate::terminal::printable::printable;
+use crate::terminal::table::table;
 
 /// The contents of the files; several files have their names as headings.
 pub fn files<'a>(files: impl IntoIterator<Item = (&'a String, &'a Vec<u8>)>) -> String {

@@ -89,7 +89,7 @@ fn version() -> ExitCode {
 fn agent(args: &[OsString]) -> ExitCode {
     let args = args.iter().map(|arg| arg.to_string_lossy().into_owned());
     #[cfg(target_os = "linux")]
-    crate::program_memory::keep_returning();
+    crate::process::program_memory::keep_returning();
     let code = tidings_serf_agent::run_command(args);
     ExitCode::from(u8::try_from(code).unwrap_or(EXIT_FAILURE))
 }

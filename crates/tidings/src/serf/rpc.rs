@@ -7,7 +7,7 @@ use anyhow::Context as _;
 use clap::Args;
 use tidings_serf_rpc::Client;
 
-use crate::connection::Connection;
+use crate::options::connection::Connection;
 
 /// Default address of the RPC. serf: command/rpc.go
 pub const DEFAULT_ADDRESS: &str = "127.0.0.1:7373";

@@ -7,7 +7,7 @@ use std::io::{self, IsTerminal as _, Write as _};
 use anyhow::bail;
 use serde::Serialize;
 
-use crate::printable::printable;
+use crate::terminal::printable::printable;
 
 /// Prints one or more lines. Text from other nodes can contain any bytes: they are escaped on a terminal, and
 /// unchanged elsewhere.

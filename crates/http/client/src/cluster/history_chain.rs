@@ -1,0 +1,87 @@
+//! The chain of digests that proves that the history was not changed.
+
+use std::time::Duration;
+
+use reqwest::Method;
+use serde::{Deserialize, Serialize};
+use tidings_event::Index;
+
+use crate::error::ClientError;
+use crate::transport::client::{Client, ServerClient};
+
+/// Additional timeout: the leader may have to read a segment first.
+const SEALING_EXTRA: Duration = Duration::from_secs(60);
+
+/// The head of the chain: proves later what the history up to `index` was.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct HistoryHead {
+    /// The ID of the timeline.
+    pub timeline: Option<String>,
+    /// The first frame that the chain covers.
+    pub first: Index,
+    /// The last frame that it covers.
+    pub index: Index,
+    /// The digest, as 64 hexadecimal digits.
+    pub chain: String,
+    /// When the leader computed it (RFC 3339).
+    pub time: String,
+}
+
+/// A part of the chain.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct HistoryLinks {
+    /// The ID of the timeline.
+    pub timeline: Option<String>,
+    /// The first frame that the chain covers.
+    pub first: Index,
+    /// The links, oldest first. At most 1000: request the next ones from the index after the last.
+    pub links: Vec<HistoryLink>,
+}
+
+/// The end of a segment in the chain.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct HistoryLink {
+    /// The last frame of the segment.
+    pub index: Index,
+    /// The digest, as 64 hexadecimal digits.
+    pub chain: String,
+}
+
+impl Client {
+    /// Requests the head of the history's chain of digests. With `seal`, the newest segment is sealed first, so that
+    /// the head covers every event until now.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] with the code `history_not_sealed`: no segment has been sealed yet.
+    pub async fn history_head(&self, seal: bool) -> Result<HistoryHead, ClientError> {
+        let method = if seal { Method::POST } else { Method::GET };
+        let method = &method;
+        let ask = |server: ServerClient| async move {
+            let url = server.url(&["v1", "history", "head"], &[]);
+            let request = server.request(method.clone(), url);
+            let (_, body) = server.exchange(request, SEALING_EXTRA).await?;
+            server.decode(&body)
+        };
+        self.try_servers(ask).await
+    }
+
+    /// Requests the links of the chain from this index on. The first one of all covers the frames that retention has
+    /// removed.
+    ///
+    /// # Errors
+    /// As [`history_head`](Client::history_head).
+    pub async fn history_links(&self, from: Index) -> Result<HistoryLinks, ClientError> {
+        let from = from.get().to_string();
+        let query = &[("from", &*from)];
+        let ask = |server: ServerClient| async move {
+            let url = server.url(&["v1", "history", "chain"], query);
+            let request = server.request(Method::GET, url);
+            let (_, body) = server.exchange(request, Duration::ZERO).await?;
+            server.decode(&body)
+        };
+        self.try_servers(ask).await
+    }
+}

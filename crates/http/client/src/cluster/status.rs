@@ -1,0 +1,37 @@
+//! Status of an agent.
+
+use reqwest::Method;
+use serde_json::Value;
+
+use crate::error::ClientError;
+use crate::transport::client::{Client, ServerClient};
+
+/// The response of `/v1/status`. It is not parsed further, since later versions may add fields.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Status(pub(crate) Value);
+
+impl Status {
+    /// The complete JSON.
+    pub fn as_value(&self) -> &Value {
+        &self.0
+    }
+
+    /// The value at a JSON pointer such as `/Log/Applied`; `None` if it is missing or null.
+    pub fn get(&self, pointer: &str) -> Option<&Value> {
+        self.0.pointer(pointer).filter(|value| !value.is_null())
+    }
+}
+
+impl Client {
+    /// Requests the status of the agent.
+    ///
+    /// # Errors
+    /// The agent does not respond, or rejects the request.
+    pub async fn status(&self) -> Result<Status, ClientError> {
+        let ask = |server: ServerClient| async move {
+            let url = server.url(&["v1", "status"], &[]);
+            server.exchange_json(server.request(Method::GET, url)).await
+        };
+        self.try_servers(ask).await.map(Status)
+    }
+}

@@ -1,0 +1,35 @@
+use reqwest::Method;
+use serde_json::Value;
+
+use crate::error::ClientError;
+use crate::transport::client::Client;
+
+/// Applications: programs with a secret and a role of their own. The agent's `/v1/openapi.json` describes the JSON.
+impl Client {
+    /// Lists all applications, without their secrets.
+    ///
+    /// # Errors
+    /// The agent does not respond, or rejects the request.
+    pub async fn applications(&self) -> Result<Value, ClientError> {
+        self.request_json(Method::GET, &["v1", "apps"], &[], None)
+            .await
+    }
+
+    /// Adds an application or changes it. Fields missing in `change` keep their values.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] with the code `application_invalid`: the change is invalid.
+    pub async fn put_application(&self, id: &str, change: &Value) -> Result<Value, ClientError> {
+        self.request_json(Method::PUT, &["v1", "apps", id], &[], Some(change))
+            .await
+    }
+
+    /// Removes an application.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] with the code `no_application`: it does not exist.
+    pub async fn remove_application(&self, id: &str) -> Result<Value, ClientError> {
+        self.request_json(Method::DELETE, &["v1", "apps", id], &[], None)
+            .await
+    }
+}

@@ -1,0 +1,49 @@
+use reqwest::Method;
+use serde_json::Value;
+
+use crate::cluster::status::Status;
+use crate::error::ClientError;
+use crate::transport::client::Client;
+
+const PATH: [&str; 3] = ["v1", "gluster", "settings"];
+
+/// Settings that all agents share for Gluster's events. The agent's `/v1/openapi.json` describes the JSON.
+impl Client {
+    /// Returns the settings.
+    ///
+    /// # Errors
+    /// The agent does not respond, or rejects the request.
+    pub async fn gluster_settings(&self) -> Result<Value, ClientError> {
+        // Consistent, so that it includes all earlier changes.
+        let query = [("consistent", "true")];
+        self.request_json(Method::GET, &PATH, &query, None).await
+    }
+
+    /// Changes settings, and returns all of them. Fields missing in `change` keep their values.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] with the code `gluster_settings_invalid`: the change is invalid.
+    pub async fn change_gluster_settings(&self, change: &Value) -> Result<Value, ClientError> {
+        self.request_json(Method::PUT, &PATH, &[], Some(change))
+            .await
+    }
+
+    /// Returns the parts of the agent's status that tell whether it stores Gluster's events. Needs no token.
+    ///
+    /// # Errors
+    /// The agent does not respond, or is of a version without this route.
+    pub async fn gluster_health(&self) -> Result<Status, ClientError> {
+        let path = ["v1", "health", "gluster"];
+        let health = self.request_json(Method::GET, &path, &[], None).await;
+        health.map(Status)
+    }
+
+    /// Lists the members of the agent's pool, in the format of GlusterD2.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] with the status 501: the agent is not in a pool.
+    pub async fn peers(&self) -> Result<Value, ClientError> {
+        self.request_json(Method::GET, &["v1", "peers"], &[], None)
+            .await
+    }
+}

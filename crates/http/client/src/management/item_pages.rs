@@ -1,0 +1,55 @@
+//! Lists of webhooks and event types, which the client requests in pages: whole ones can be larger than any response that
+//! it accepts.
+
+use std::time::Duration;
+
+use reqwest::Method;
+use serde_json::Value;
+
+use crate::error::ClientError;
+use crate::state::list::next_page_token;
+use crate::transport::client::{Client, ServerClient};
+
+/// Items in one page, as many as agents send at most. An item has up to 64 KiB.
+const PAGE_ITEMS: &str = "1000";
+
+impl Client {
+    /// Requests a list whose items are in `property`, with all its pages. Earlier agents send it as one page.
+    pub(crate) async fn item_list(
+        &self,
+        path: &[&str],
+        query: &[(&str, &str)],
+        property: &str,
+    ) -> Result<Value, ClientError> {
+        let (mut list, mut next) = self.item_page(path, query, None).await?;
+        while let Some(token) = next {
+            let (mut page, after) = self.item_page(path, query, Some(&token)).await?;
+            let items = page.get_mut(property).and_then(Value::as_array_mut);
+            let all = list.get_mut(property).and_then(Value::as_array_mut);
+            if let (Some(all), Some(items)) = (all, items) {
+                all.append(items);
+            }
+            next = after;
+        }
+        Ok(list)
+    }
+
+    /// Requests one page. Returns the token of the next one.
+    async fn item_page(
+        &self,
+        path: &[&str],
+        query: &[(&str, &str)],
+        token: Option<&str>,
+    ) -> Result<(Value, Option<String>), ClientError> {
+        let mut query = query.to_vec();
+        query.push(("per_page", PAGE_ITEMS));
+        query.extend(token.map(|token| ("next_token", token)));
+        let query = &query;
+        let ask = |server: ServerClient| async move {
+            let request = server.request(Method::GET, server.url(path, query));
+            let (headers, body) = server.exchange(request, Duration::ZERO).await?;
+            Ok((server.decode(&body)?, next_page_token(&headers)))
+        };
+        self.try_servers(ask).await
+    }
+}

@@ -1,0 +1,9 @@
+//! Manages what the timeline stores besides events: credentials, event types, counters and webhooks.
+
+pub(crate) mod access;
+pub(crate) mod applications;
+pub(crate) mod catalog;
+pub(crate) mod counters;
+pub(crate) mod gluster;
+pub(crate) mod item_pages;
+pub(crate) mod webhooks;

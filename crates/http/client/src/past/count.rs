@@ -1,0 +1,297 @@
+//! How many, by what: exact counts of the history's events.
+//!
+//! When the agent reaches its limit of time or groups, it answers for a part of the history. The client requests the
+//! other parts, and adds them up.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use tidings_event::{Index, Timestamp};
+
+use crate::error::ClientError;
+use crate::past::history_reader::{HistoryReader, PartialAnswer};
+use crate::past::selection::{Parameters, SearchProgress, Selection};
+use crate::transport::client::Client;
+
+/// Default limit of the memory for groups.
+const MEMORY_BYTES_MAX: usize = 256 << 20;
+/// Estimated memory of a group without its values, of a value without its text, and of a step.
+const GROUP_BYTES: usize = 256;
+const VALUE_BYTES: usize = 48;
+const STEP_BYTES: usize = 48;
+
+/// How long the agent works on one request. The shorter time is also the interval of progress reports.
+const PART_TIME: Duration = Duration::from_secs(30);
+const PART_TIME_WITH_PROGRESS: Duration = Duration::from_secs(1);
+
+/// Which events to count, and how to group them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CountRequest {
+    /// The events.
+    pub selection: Selection,
+    /// Fields to group by, such as `type`, `node` or `Payload.Allocation.JobID`.
+    pub by: Vec<String>,
+    /// Also count in steps of this many whole seconds.
+    pub step: Option<Duration>,
+    /// A time at which a step begins, such as local midnight. Default: 1970 in UTC.
+    pub origin: Option<Timestamp>,
+    /// Return only this many of the largest groups.
+    pub top: Option<usize>,
+    /// Limit of the memory for all groups, before `top` applies. Default: 256 MiB.
+    pub memory_bytes_max: usize,
+}
+
+/// The result of a count.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(rename_all = "PascalCase")]
+#[non_exhaustive]
+pub struct Counts {
+    /// The fields by which the events are grouped.
+    pub by: Vec<String>,
+    /// Length of a step in milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub step_ms: Option<u64>,
+    /// Number of matching events.
+    pub total: u64,
+    /// How many of them are in groups beyond `top`.
+    pub other: u64,
+    /// The largest first. Without `by` there is one group, unless nothing matched.
+    pub groups: Vec<CountGroup>,
+    /// Index of the oldest retained frame.
+    pub oldest: Index,
+    /// Index of the newest frame when the count began.
+    pub newest: Index,
+    /// If no event matched: why the filter could not be evaluated, if that was the case.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub notice: Option<String>,
+}
+
+/// Events that have the same values.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(rename_all = "PascalCase")]
+#[non_exhaustive]
+pub struct CountGroup {
+    /// JSON of each field's value: a string, a number, a boolean, or null if the events lack the field.
+    pub values: Vec<Box<RawValue>>,
+    /// Number of events.
+    pub count: u64,
+    /// The steps that have events, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub steps: Vec<CountStep>,
+}
+
+/// A group's events in one step of time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "PascalCase")]
+#[non_exhaustive]
+pub struct CountStep {
+    /// Start of the step.
+    pub time: Timestamp,
+    /// Number of events.
+    pub count: u64,
+}
+
+/// One response.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Part {
+    #[serde(default)]
+    by: Vec<String>,
+    step_ms: Option<u64>,
+    total: u64,
+    #[serde(default)]
+    other: u64,
+    groups: Vec<CountGroup>,
+    oldest: Index,
+    newest: Index,
+    to: Index,
+    more: bool,
+    notice: Option<String>,
+}
+
+/// The groups of all parts so far, by the JSON of their values.
+#[derive(Default)]
+struct Sums {
+    groups: BTreeMap<Vec<String>, GroupSum>,
+    bytes: usize,
+}
+
+struct GroupSum {
+    values: Vec<Box<RawValue>>,
+    count: u64,
+    steps: BTreeMap<Timestamp, u64>,
+}
+
+impl CountRequest {
+    /// Counts these events as one group.
+    pub fn new(selection: Selection) -> CountRequest {
+        CountRequest {
+            selection,
+            by: Vec::new(),
+            step: None,
+            origin: None,
+            top: None,
+            memory_bytes_max: MEMORY_BYTES_MAX,
+        }
+    }
+
+    fn parameters(&self, client: &Client, part_time: Duration) -> Parameters {
+        let millis = |span: Duration| format!("{}ms", span.as_millis());
+        let mut parameters = self.selection.parameters(client);
+        parameters.extend(self.by.iter().map(|field| ("by", field.clone())));
+        parameters.extend(self.step.map(|step| ("step", millis(step))));
+        parameters.extend(self.origin.map(|origin| ("origin", origin.to_string())));
+        parameters.push(("timeout", millis(part_time)));
+        parameters
+    }
+}
+
+impl PartialAnswer for Part {
+    fn newest(&self) -> Index {
+        self.newest
+    }
+}
+
+impl Client {
+    /// Counts events exactly, however many requests that takes. Dropping the future stops the agent's work.
+    ///
+    /// # Errors
+    /// The agent does not respond, rejects the request, or is too old. [`ClientError::TooManyGroups`] at the limit of
+    /// memory, and [`ClientError::Gone`] if retention removed frames before they were counted.
+    pub async fn count(&self, request: &CountRequest) -> Result<Counts, ClientError> {
+        self.count_in_parts(request, PART_TIME, |_| {}).await
+    }
+
+    /// As [`count`](Self::count), and calls `report` about once a second.
+    ///
+    /// # Errors
+    /// As [`count`](Self::count).
+    pub async fn count_with_progress(
+        &self,
+        request: &CountRequest,
+        report: impl FnMut(SearchProgress),
+    ) -> Result<Counts, ClientError> {
+        self.count_in_parts(request, PART_TIME_WITH_PROGRESS, report)
+            .await
+    }
+
+    async fn count_in_parts(
+        &self,
+        request: &CountRequest,
+        part_time: Duration,
+        mut report: impl FnMut(SearchProgress),
+    ) -> Result<Counts, ClientError> {
+        let mut reader = HistoryReader::new(self);
+        let shared = request.parameters(self, part_time);
+        // The agent applies `top` only if it answers the whole question at once.
+        let mut parameters = shared.clone();
+        parameters.extend(request.top.map(|top| ("top", top.to_string())));
+        let mut part = read_part(&mut reader, &parameters, part_time).await?;
+        let mut counts = Counts {
+            by: std::mem::take(&mut part.by),
+            step_ms: part.step_ms,
+            total: 0,
+            other: 0,
+            groups: Vec::new(),
+            oldest: part.oldest,
+            newest: part.newest,
+            notice: None,
+        };
+        let mut sums = Sums::default();
+        loop {
+            counts.total += part.total;
+            counts.other += part.other;
+            counts.notice = counts.notice.take().or(part.notice);
+            sums.add(part.groups, request.memory_bytes_max)?;
+            if !part.more || part.to >= counts.newest {
+                break;
+            }
+            let frames_to = |last: Index| last.next().get().saturating_sub(counts.oldest.get());
+            report(SearchProgress {
+                searched: frames_to(part.to),
+                total: frames_to(counts.newest),
+            });
+            let wanted = part.to.next();
+            let mut parameters = shared.clone();
+            parameters.push(("after", part.to.to_string()));
+            parameters.push(("before", counts.newest.next().to_string()));
+            part = read_part(&mut reader, &parameters, part_time).await?;
+            if part.oldest > wanted {
+                return Err(ClientError::Gone { wanted });
+            }
+        }
+        counts.groups = sums.into_groups();
+        let top = request.top.unwrap_or(usize::MAX).min(counts.groups.len());
+        let beyond_top: u64 = counts.groups.drain(top..).map(|group| group.count).sum();
+        counts.other += beyond_top;
+        if counts.total > 0 {
+            counts.notice = None;
+        }
+        Ok(counts)
+    }
+}
+
+async fn read_part(
+    reader: &mut HistoryReader,
+    parameters: &Parameters,
+    part_time: Duration,
+) -> Result<Part, ClientError> {
+    let path = ["v1", "history", "count"];
+    let part = reader.get(&path, parameters, part_time).await;
+    part.map_err(|error| match error.last_try() {
+        // A 404 without a code does not come from an agent.
+        ClientError::Refused {
+            status: 404, code, ..
+        } if code != "http_404" => ClientError::Unsupported {
+            address: reader.client().address(),
+            feature: "counting events",
+        },
+        _ => error,
+    })
+}
+
+impl Sums {
+    fn add(&mut self, groups: Vec<CountGroup>, limit: usize) -> Result<(), ClientError> {
+        for group in groups {
+            let texts = group.values.iter().map(|value| value.get().to_owned());
+            let key: Vec<String> = texts.collect();
+            let sum = self.groups.entry(key).or_insert_with_key(|key| {
+                // The values are stored as the key, too.
+                let values = key.iter().map(|text| 2 * (VALUE_BYTES + text.len()));
+                self.bytes += GROUP_BYTES + values.sum::<usize>();
+                GroupSum {
+                    values: group.values,
+                    count: 0,
+                    steps: BTreeMap::new(),
+                }
+            });
+            sum.count += group.count;
+            let known_steps = sum.steps.len();
+            for step in group.steps {
+                *sum.steps.entry(step.time).or_default() += step.count;
+            }
+            self.bytes += (sum.steps.len() - known_steps) * STEP_BYTES;
+            if self.bytes > limit {
+                return Err(ClientError::TooManyGroups { limit });
+            }
+        }
+        Ok(())
+    }
+
+    /// The groups by size, and those of equal size by their values.
+    fn into_groups(self) -> Vec<CountGroup> {
+        let groups = self.groups.into_values().map(|sum| CountGroup {
+            values: sum.values,
+            count: sum.count,
+            steps: (sum.steps.into_iter())
+                .map(|(time, count)| CountStep { time, count })
+                .collect(),
+        });
+        let mut groups: Vec<CountGroup> = groups.collect();
+        groups.sort_by_key(|group| std::cmp::Reverse(group.count));
+        groups
+    }
+}

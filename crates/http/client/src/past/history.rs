@@ -1,0 +1,149 @@
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use reqwest::Method;
+use serde::Deserialize;
+use tidings_event::{Frame, Index, Timestamp, filter_with_search};
+
+use crate::error::ClientError;
+use crate::transport::client::{Client, ServerClient};
+
+/// Selects events of the history.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HistoryRequest {
+    /// `Topic` or `Topic:Key`; empty selects all topics.
+    pub topics: Vec<String>,
+    /// A namespace, or `*` for all. `None` selects the client's.
+    pub namespace: Option<String>,
+    /// A CEL expression for events, at most 2 KiB.
+    pub filter: Option<String>,
+}
+
+impl HistoryRequest {
+    /// Selects only events that have these words, as [`StreamRequest::search`](crate::StreamRequest::search) does.
+    #[must_use]
+    pub fn search(mut self, text: &str) -> HistoryRequest {
+        self.filter = Some(filter_with_search(self.filter.as_deref(), text));
+        self
+    }
+}
+
+/// Position of a page in the history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HistoryPlace {
+    /// The newest frames.
+    Newest,
+    /// The newest frames before this index.
+    Before(Index),
+    /// The oldest frames after this index.
+    After(Index),
+}
+
+/// Consecutive matching frames, oldest first. The agent searches a limited part of the history for a page, so a
+/// page of a selective filter may be empty. To continue, request the page before `from` or after `to`.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct HistoryPage {
+    /// Index of the oldest retained frame.
+    pub oldest: Index,
+    /// Index of the newest frame.
+    pub newest: Index,
+    /// First index of the searched part.
+    pub from: Index,
+    /// Last index of the searched part.
+    pub to: Index,
+    /// The matching frames in it.
+    pub frames: Vec<Frame>,
+}
+
+/// Number of events of each topic in equal time steps.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct HistoryRates {
+    /// Start of the first step.
+    pub from: Timestamp,
+    /// Length of a step in milliseconds.
+    pub step_ms: u64,
+    /// For each step: whether the numbers are exact and not estimated.
+    pub exact: Vec<bool>,
+    /// For each topic, the number of events in each step. The empty name stands for all topics that are not listed.
+    pub topics: BTreeMap<String, Vec<u64>>,
+}
+
+impl Client {
+    /// Requests a page of the history with at most `limit` frames (1 to 1000).
+    ///
+    /// # Errors
+    /// The agent does not respond, or rejects the request.
+    pub async fn history(
+        &self,
+        request: &HistoryRequest,
+        place: HistoryPlace,
+        limit: u16,
+    ) -> Result<HistoryPage, ClientError> {
+        let limit = limit.to_string();
+        let (index, name) = match place {
+            HistoryPlace::Newest => (String::new(), None),
+            HistoryPlace::Before(index) => (index.to_string(), Some("before")),
+            HistoryPlace::After(index) => (index.to_string(), Some("after")),
+        };
+        let mut query = self.history_query(request);
+        query.push(("limit", &limit));
+        query.extend(name.map(|name| (name, index.as_str())));
+        let query = &query;
+        let ask = |server: ServerClient| async move {
+            let url = server.url(&["v1", "history"], query);
+            server.exchange_json(server.request(Method::GET, url)).await
+        };
+        self.try_servers(ask).await
+    }
+
+    /// Asks for the index of the first frame from this time on, at which a stream can start. If there is none yet, it is
+    /// that of the next frame.
+    ///
+    /// # Errors
+    /// As [`history`](Client::history).
+    pub async fn history_index_at(&self, time: Timestamp) -> Result<Index, ClientError> {
+        let time = time.to_string();
+        let query = &[("after", time.as_str()), ("limit", "1")];
+        let ask = |server: ServerClient| async move {
+            let url = server.url(&["v1", "history"], query);
+            let page: HistoryPage = server
+                .exchange_json(server.request(Method::GET, url))
+                .await?;
+            Ok(page.from)
+        };
+        self.try_servers(ask).await
+    }
+
+    /// Requests the number of events between two times, in at most 240 steps of at least a second.
+    ///
+    /// # Errors
+    /// As [`history`](Client::history).
+    pub async fn history_rates(
+        &self,
+        request: &HistoryRequest,
+        from: Timestamp,
+        to: Timestamp,
+        step: Duration,
+    ) -> Result<HistoryRates, ClientError> {
+        let (from, to) = (from.to_string(), to.to_string());
+        let step = format!("{}ms", step.as_millis());
+        let mut query = self.history_query(request);
+        query.extend([("from", from.as_str()), ("to", &to), ("step", &step)]);
+        let query = &query;
+        let ask = |server: ServerClient| async move {
+            let url = server.url(&["v1", "history", "rates"], query);
+            server.exchange_json(server.request(Method::GET, url)).await
+        };
+        self.try_servers(ask).await
+    }
+
+    fn history_query<'a>(&'a self, request: &'a HistoryRequest) -> Vec<(&'a str, &'a str)> {
+        let mut query: Vec<(&str, &str)> = self.namespace_query(request.namespace.as_deref());
+        query.extend(request.topics.iter().map(|topic| ("topic", topic.as_str())));
+        let filter = request.filter.as_deref();
+        query.extend(filter.map(|filter| ("filter", filter)));
+        query
+    }
+}

@@ -1,0 +1,98 @@
+//! The events that a question about the history is about.
+
+use tidings_event::{Severity, Timestamp, filter_with_search};
+
+use crate::transport::client::Client;
+
+/// Prefixes of search terms that an older agent would search for as plain text.
+const NEWER_SEARCH_FIELDS: [&str; 6] = [
+    "word:",
+    "value:",
+    "case:",
+    "exact:",
+    "severity:",
+    "subject:",
+];
+
+/// Selects events of the history. An event must meet all conditions; the default selects every event in the client's
+/// namespace.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Selection {
+    /// `Topic` or `Topic:Key`; empty selects all topics.
+    pub topics: Vec<String>,
+    /// A namespace, or `*` for all. `None` selects the client's.
+    pub namespace: Option<String>,
+    /// A CEL expression.
+    pub filter: Option<String>,
+    /// Words, such as `deploy "connection refused" -sample key:web`.
+    pub search: Option<String>,
+    /// This severity or a worse one.
+    pub severity: Severity,
+    /// The event's time is this or later.
+    pub since: Option<Timestamp>,
+    /// The event's time is before this.
+    pub until: Option<Timestamp>,
+}
+
+/// How much of the history has been searched.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SearchProgress {
+    /// Frames that have been searched or skipped.
+    pub searched: u64,
+    /// Frames in the history when the search began.
+    pub total: u64,
+}
+
+/// The parameters of a request.
+pub(crate) type Parameters = Vec<(&'static str, String)>;
+
+impl Selection {
+    /// The filter with the search as a further condition. An agent without searches rejects that, while it would
+    /// ignore a parameter.
+    pub fn filter_with_search(&self) -> Option<String> {
+        match &self.search {
+            Some(search) => Some(filter_with_search(self.filter.as_deref(), search)),
+            None => self.filter.clone(),
+        }
+    }
+
+    pub(crate) fn parameters(&self, client: &Client) -> Parameters {
+        let namespace = self.namespace.as_ref();
+        let namespace = namespace.or(client.config().namespace.as_ref());
+        let severity = (self.severity > Severity::Info).then(|| self.severity.as_str().to_owned());
+        let topics = self.topics.iter().map(|topic| ("topic", topic.clone()));
+        let others = [
+            ("namespace", namespace.cloned()),
+            ("filter", self.filter_with_search()),
+            ("severity", severity),
+            ("since", self.since.map(|time| time.to_string())),
+            ("until", self.until.map(|time| time.to_string())),
+        ];
+        let others = others
+            .into_iter()
+            .filter_map(|(name, value)| Some((name, value?)));
+        topics.chain(others).collect()
+    }
+
+    /// The part of this selection that an older agent would ignore or misread.
+    pub(crate) fn newer_feature(&self) -> Option<&'static str> {
+        let is_newer_term = |term: &str| {
+            let term = term.trim_start_matches('-');
+            let mut fields = NEWER_SEARCH_FIELDS.iter();
+            fields.any(|field| term.starts_with(field))
+        };
+        // Every second part is a phrase in quotes.
+        let unquoted = self.search.iter().flat_map(|it| it.split('"').step_by(2));
+        if unquoted.flat_map(str::split_whitespace).any(is_newer_term) {
+            Some("searches with word:, value:, case:, exact:, severity: or subject:")
+        } else if self.severity > Severity::Info {
+            Some("selecting events by severity")
+        } else if self.since.is_some() || self.until.is_some() {
+            Some("selecting events by time")
+        } else {
+            None
+        }
+    }
+}

@@ -1,0 +1,209 @@
+//! Reads the state as it was at an earlier index or time.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use percent_encoding::percent_decode_str;
+use reqwest::Method;
+use reqwest::header::HeaderMap;
+use tidings_event::Index;
+
+use crate::error::ClientError;
+use crate::past::moment::{Moment, search_time};
+use crate::state::entry::Entry;
+use crate::state::list::{ListRequest, header_text, next_page_token};
+use crate::transport::client::{Client, RESPONSE_BYTES_MAX, ServerClient};
+
+/// A page of an earlier state, in the agent's order.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct PastStatePage {
+    /// The entries. Their `create_index` is 0 if it is no longer known.
+    pub entries: Vec<Entry>,
+    /// An index at which the entries were like this.
+    pub at: Index,
+    /// Number of entries that the page leaves out, because their version at that moment is unknown. Always 0 without
+    /// [`PastStatePages::partial`].
+    pub unknown: u64,
+    /// Namespace and key of the first of these.
+    pub unknown_names: Vec<(String, String)>,
+}
+
+/// Iterates over the pages of an earlier state.
+#[derive(Debug)]
+pub struct PastStatePages {
+    client: Client,
+    topic: String,
+    request: ListRequest,
+    at: Moment,
+    is_partial: bool,
+    timeout: Option<Duration>,
+    /// `None` before the first page, then the token of the next page. `Some(None)` after the last one.
+    next: Option<Option<String>>,
+}
+
+impl Client {
+    /// Returns an entry as it was at an index or time, or `None` if it did not exist then. Its `create_index` is 0 if
+    /// that is no longer known.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] with the code `history_too_short` or `history_ambiguous`: that version is unknown.
+    pub async fn state_get_at(
+        &self,
+        topic: &str,
+        key: &str,
+        namespace: Option<&str>,
+        at: impl Into<Moment>,
+    ) -> Result<Option<Entry>, ClientError> {
+        let at = at.into().to_string();
+        let mut query = self.namespace_query(namespace);
+        query.push(("at", &at));
+        let (query, time) = (&query, search_time(None).0);
+        let ask = |server: ServerClient| async move {
+            match server
+                .read_past(&["v1", "state", topic, key], query, time)
+                .await
+            {
+                Ok((_, _, body)) => server.decode(&body).map(Some),
+                Err(error) if error.code() == Some("no_entry") => Ok(None),
+                Err(error) => Err(error),
+            }
+        };
+        self.try_servers(ask).await
+    }
+
+    /// Lists the entries of a topic as they were at an index or time. Sends nothing before the first
+    /// [`PastStatePages::next`].
+    pub fn state_list_at(
+        &self,
+        topic: &str,
+        request: ListRequest,
+        at: impl Into<Moment>,
+    ) -> PastStatePages {
+        PastStatePages {
+            client: self.clone(),
+            topic: topic.to_owned(),
+            request,
+            at: at.into(),
+            is_partial: false,
+            timeout: None,
+            next: None,
+        }
+    }
+}
+
+impl PastStatePages {
+    /// Leaves out and counts entries whose version is unknown, instead of failing.
+    #[must_use]
+    pub fn partial(mut self) -> PastStatePages {
+        self.is_partial = true;
+        self
+    }
+
+    /// Sets how long the agent may search for a page: by default 30 seconds, and at most 5 minutes.
+    #[must_use]
+    pub fn timeout(mut self, timeout: Duration) -> PastStatePages {
+        self.timeout = Some(timeout);
+        self
+    }
+
+    /// Requests the next page. Returns `None` after the last one.
+    ///
+    /// # Errors
+    /// As [`Client::state_get_at`]. The next call requests the same page again.
+    pub async fn next(&mut self) -> Option<Result<PastStatePage, ClientError>> {
+        let token = match &self.next {
+            None => None,
+            Some(Some(token)) => Some(token.as_str()),
+            Some(None) => return None,
+        };
+        let page = self.page(token).await;
+        Some(page.map(|(page, token)| {
+            self.next = Some(token);
+            page
+        }))
+    }
+
+    /// Returns a page, and the token of the next one.
+    async fn page(
+        &self,
+        token: Option<&str>,
+    ) -> Result<(PastStatePage, Option<String>), ClientError> {
+        let at = self.at.to_string();
+        let per_page = self.request.per_page.map(|count| count.to_string());
+        let (time, timeout) = search_time(self.timeout);
+        let mut query = (self.client).namespace_query(self.request.namespace.as_deref());
+        for (name, value) in [
+            ("at", Some(at.as_str())),
+            ("timeout", Some(timeout.as_str())),
+            ("partial", self.is_partial.then_some("true")),
+            ("prefix", self.request.prefix.as_deref()),
+            ("filter", self.request.filter.as_deref()),
+            ("per_page", per_page.as_deref()),
+            ("next_token", token),
+        ] {
+            query.extend(value.map(|value| (name, value)));
+        }
+        let (query, topic) = (&query, self.topic.as_str());
+        let ask = |server: ServerClient| async move {
+            let (at, headers, body) = server
+                .read_past(&["v1", "state", topic], query, time)
+                .await?;
+            let unknown = header_text(&headers, "x-tidings-unknown");
+            let page = PastStatePage {
+                entries: server.decode(&body)?,
+                at,
+                unknown: unknown.and_then(|it| it.parse().ok()).unwrap_or_default(),
+                unknown_names: unknown_names(&headers),
+            };
+            Ok((page, next_page_token(&headers)))
+        };
+        self.client.try_servers(ask).await
+    }
+}
+
+fn unknown_names(headers: &HeaderMap) -> Vec<(String, String)> {
+    let decode = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
+    let names = header_text(headers, "x-tidings-unknown-keys").unwrap_or_default();
+    let names = names.split(',').filter_map(|name| name.split_once('/'));
+    names
+        .map(|(namespace, key)| (decode(namespace), decode(key)))
+        .collect()
+}
+
+impl ServerClient {
+    /// Reads a route with `at`, within the request timeout plus `extra`. An agent of an earlier version ignores `at`,
+    /// and answers with the current state. Only the missing header reveals that, also for a missing entry.
+    async fn read_past(
+        &self,
+        path: &[&str],
+        query: &[(&str, &str)],
+        extra: Duration,
+    ) -> Result<(Index, HeaderMap, Bytes), ClientError> {
+        let limit = self.config().request_timeout + extra;
+        let request = self.request(Method::GET, self.url(path, query));
+        let response = request.timeout(limit).send().await;
+        let mut response = response.map_err(|error| self.transport_error(limit, error))?;
+        let at = header_text(response.headers(), "x-tidings-at").and_then(|it| it.parse().ok());
+        let unsupported = || ClientError::Unsupported {
+            address: self.address().to_owned(),
+            feature: "reading an earlier state",
+        };
+        if !response.status().is_success() {
+            let error = self.read_error(response).await;
+            let is_of_the_present = at.is_none() && error.code() == Some("no_entry");
+            return Err(if is_of_the_present {
+                unsupported()
+            } else {
+                error
+            });
+        }
+        let at = Index(at.ok_or_else(unsupported)?);
+        let headers = std::mem::take(response.headers_mut());
+        Ok((
+            at,
+            headers,
+            self.read_body(response, RESPONSE_BYTES_MAX).await?,
+        ))
+    }
+}

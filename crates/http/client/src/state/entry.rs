@@ -1,0 +1,174 @@
+//! Reads and changes single entries of the state.
+
+use std::future::Future;
+
+use reqwest::Method;
+use reqwest::header::CONTENT_TYPE;
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use tidings_event::{Index, Timestamp};
+
+use crate::error::ClientError;
+use crate::transport::client::{Client, ServerClient};
+
+/// An entry of the state. Topic, namespace and key identify it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Entry {
+    /// Its topic.
+    pub topic: String,
+    /// Its namespace.
+    pub namespace: String,
+    /// Its key.
+    pub key: String,
+    /// Index of the event that created it.
+    pub create_index: Index,
+    /// Index of its last change, for `compare_and_set`.
+    pub modify_index: Index,
+    /// Time of its last change.
+    pub time: Timestamp,
+    /// Its value: a JSON object, unchanged.
+    pub payload: Box<RawValue>,
+}
+
+/// Options for changes of an entry.
+#[derive(Clone, Debug, Default)]
+pub struct PutOptions {
+    /// `None` selects the client's namespace.
+    pub namespace: Option<String>,
+    /// Changes the entry only if its `modify_index` has this value; with [`Index::ZERO`] only if it does not exist.
+    pub compare_and_set: Option<Index>,
+    /// Type of the event that reports the change. `None` selects `EntryPut`.
+    pub event_type: Option<String>,
+}
+
+/// Response to a change.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Changed {
+    index: Index,
+}
+
+impl Client {
+    /// Returns an entry, or `None` if it does not exist.
+    ///
+    /// # Errors
+    /// The agent does not respond, or rejects the request.
+    pub async fn state_get(
+        &self,
+        topic: &str,
+        key: &str,
+        namespace: Option<&str>,
+    ) -> Result<Option<Entry>, ClientError> {
+        let query = self.namespace_query(namespace);
+        let query = &query;
+        let ask = |server: ServerClient| async move {
+            let url = server.url(&["v1", "state", topic, key], query);
+            server.exchange_json(server.request(Method::GET, url)).await
+        };
+        absent_is_none(self.try_servers(ask).await)
+    }
+
+    /// Sets an entry to a JSON object. Returns the index of the change.
+    ///
+    /// If a server fails, another one gets the request only if the first one certainly did not execute it. Otherwise a
+    /// retry could record a second event, and with `compare_and_set` it would fail although the change has succeeded.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] with the code `cas_mismatch`: the comparison failed.
+    pub async fn state_put(
+        &self,
+        topic: &str,
+        key: &str,
+        payload: &RawValue,
+        options: &PutOptions,
+    ) -> Result<Index, ClientError> {
+        let expected = options.compare_and_set.map(|index| index.to_string());
+        let query = &self.change_query(options, expected.as_deref());
+        let ask = |server: ServerClient| async move {
+            let request = server
+                .request(Method::PUT, server.url(&["v1", "state", topic, key], query))
+                .header(CONTENT_TYPE, "application/json")
+                .body(payload.get().to_owned());
+            server.exchange_json::<Changed>(request).await
+        };
+        Ok(self.try_servers_until_executed(ask).await?.index)
+    }
+
+    /// Deletes an entry. Returns the index of the change, or `None` if the entry did not exist.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] with the code `cas_mismatch`: the comparison failed.
+    pub async fn state_delete(
+        &self,
+        topic: &str,
+        key: &str,
+        options: &PutOptions,
+    ) -> Result<Option<Index>, ClientError> {
+        let expected = options.compare_and_set.map(|index| index.to_string());
+        let query = &self.change_query(options, expected.as_deref());
+        let ask = |server: ServerClient| async move {
+            let url = server.url(&["v1", "state", topic, key], query);
+            server
+                .exchange_json::<Changed>(server.request(Method::DELETE, url))
+                .await
+        };
+        let answer = absent_is_none(self.try_servers_until_executed(ask).await)?;
+        Ok(answer.map(|changed| changed.index))
+    }
+
+    /// As [`try_servers`](Self::try_servers), for requests that must not be executed twice: tries another server
+    /// only if the previous one certainly did not execute the request.
+    async fn try_servers_until_executed<T, A>(
+        &self,
+        ask: impl Fn(ServerClient) -> A,
+    ) -> Result<T, ClientError>
+    where
+        A: Future<Output = Result<T, ClientError>>,
+    {
+        let answer = self.try_servers(|server| {
+            let asked = ask(server);
+            async move {
+                match asked.await {
+                    Err(error) if error.is_transient() && !error.is_not_executed() => {
+                        Ok(Err(error))
+                    }
+                    answer => answer.map(Ok),
+                }
+            }
+        });
+        answer.await?
+    }
+
+    fn change_query<'a>(
+        &'a self,
+        options: &'a PutOptions,
+        expected_index: Option<&'a str>,
+    ) -> Vec<(&'static str, &'a str)> {
+        let mut query = self.namespace_query(options.namespace.as_deref());
+        query.extend(expected_index.map(|index| ("cas", index)));
+        query.extend(options.event_type.as_deref().map(|name| ("type", name)));
+        query
+    }
+
+    pub(crate) fn namespace_query<'a>(
+        &'a self,
+        namespace: Option<&'a str>,
+    ) -> Vec<(&'static str, &'a str)> {
+        let namespace = namespace.or(self.config().namespace.as_deref());
+        namespace
+            .map(|name| ("namespace", name))
+            .into_iter()
+            .collect()
+    }
+}
+
+/// Converts the agent's error for a missing entry to `None`.
+fn absent_is_none<T>(answer: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
+    match answer {
+        Ok(answer) => Ok(Some(answer)),
+        // A 404 without this code comes from a proxy, or from an agent that does not know the route.
+        Err(error) if error.code() == Some("no_entry") => Ok(None),
+        Err(error) => Err(error),
+    }
+}

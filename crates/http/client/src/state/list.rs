@@ -1,0 +1,185 @@
+//! Lists the entries of a topic in pages.
+
+use std::time::Duration;
+
+use reqwest::Method;
+use reqwest::header::HeaderMap;
+use serde::{Deserialize, Serialize};
+use tidings_event::Index;
+
+use crate::error::ClientError;
+use crate::state::entry::Entry;
+use crate::transport::client::{Client, ServerClient};
+
+/// Blocking queries may take up to a sixteenth longer than requested (Nomad: `rpc.go`, `JitterFraction`).
+const WAIT_JITTER_FRACTION: u32 = 16;
+
+/// Selects the entries of a list.
+#[derive(Clone, Debug, Default)]
+pub struct ListRequest {
+    /// A namespace, or `*` for all. `None` selects the client's.
+    pub namespace: Option<String>,
+    /// Prefix of the keys.
+    pub prefix: Option<String>,
+    /// A CEL expression for entries.
+    pub filter: Option<String>,
+    /// Entries per page. `None` selects the agent's default.
+    pub per_page: Option<u32>,
+}
+
+/// A page of a list, in the agent's order.
+#[derive(Clone, Debug)]
+pub struct StatePage {
+    /// The entries.
+    pub entries: Vec<Entry>,
+    /// Index of the topic's last change, for blocking queries.
+    pub index: Index,
+    /// Token to request the next page; `None` on the last one.
+    pub next_token: Option<String>,
+}
+
+/// A topic that has entries.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+#[non_exhaustive]
+pub struct StateTopic {
+    /// Name of the topic.
+    pub topic: String,
+    /// Number of its entries.
+    pub entries: u64,
+    /// Index of its last change.
+    pub modify_index: Index,
+}
+
+/// Iterates over the pages of a list.
+#[derive(Debug)]
+pub struct StatePages {
+    client: Client,
+    topic: String,
+    request: ListRequest,
+    /// `None` before the first page, then the token of the next page. `Some(None)` after the last one.
+    next: Option<Option<String>>,
+}
+
+/// Makes a query wait until the topic changes after `index`, for at most `wait`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Blocking {
+    pub(crate) index: Index,
+    pub(crate) wait: Duration,
+}
+
+impl Client {
+    /// Lists the topics that have entries in a namespace. `None` selects the client's.
+    ///
+    /// # Errors
+    /// The agent does not respond, or rejects the request.
+    pub async fn state_topics(
+        &self,
+        namespace: Option<&str>,
+    ) -> Result<Vec<StateTopic>, ClientError> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "PascalCase")]
+        struct Topics {
+            topics: Vec<StateTopic>,
+        }
+        let query = &self.namespace_query(namespace);
+        let ask = |server: ServerClient| async move {
+            let url = server.url(&["v1", "state"], query);
+            let topics: Topics = server
+                .exchange_json(server.request(Method::GET, url))
+                .await?;
+            Ok(topics.topics)
+        };
+        self.try_servers(ask).await
+    }
+
+    /// Lists the entries of a topic. Sends nothing before the first [`StatePages::next`].
+    ///
+    /// An entry that changes between two pages may be missing or appear twice. A snapshot stream avoids that.
+    pub fn state_list(&self, topic: &str, request: ListRequest) -> StatePages {
+        StatePages {
+            client: self.clone(),
+            topic: topic.to_owned(),
+            request,
+            next: None,
+        }
+    }
+
+    /// Requests one page.
+    pub(crate) async fn state_page(
+        &self,
+        topic: &str,
+        request: &ListRequest,
+        next_token: Option<&str>,
+        blocking: Option<Blocking>,
+    ) -> Result<StatePage, ClientError> {
+        let mut query = self.namespace_query(request.namespace.as_deref());
+        let per_page = request.per_page.map(|count| count.to_string());
+        let index = blocking.map(|blocking| blocking.index.to_string());
+        let wait = blocking.map(|blocking| format!("{}ms", blocking.wait.as_millis()));
+        for (name, value) in [
+            ("prefix", request.prefix.as_deref()),
+            ("filter", request.filter.as_deref()),
+            ("per_page", per_page.as_deref()),
+            ("next_token", next_token),
+            ("index", index.as_deref()),
+            ("wait", wait.as_deref()),
+        ] {
+            query.extend(value.map(|value| (name, value)));
+        }
+        let extra = blocking.map_or(Duration::ZERO, |blocking| {
+            blocking.wait + blocking.wait / WAIT_JITTER_FRACTION
+        });
+        let query = &query;
+        let ask = |server: ServerClient| async move {
+            let url = server.url(&["v1", "state", topic], query);
+            let (headers, body) = server
+                .exchange(server.request(Method::GET, url), extra)
+                .await?;
+            Ok((headers, server.decode(&body)?))
+        };
+        let (headers, entries) = self.try_servers(ask).await?;
+        Ok(StatePage {
+            entries,
+            index: header_text(&headers, "x-nomad-index")
+                .and_then(|text| text.parse().ok())
+                .map_or(Index::ZERO, Index),
+            next_token: next_page_token(&headers),
+        })
+    }
+}
+
+impl StatePages {
+    /// Requests the next page. Returns `None` after the last one.
+    ///
+    /// # Errors
+    /// The agent does not respond, or rejects the request. The next call requests the same page again.
+    pub async fn next(&mut self) -> Option<Result<StatePage, ClientError>> {
+        let token = match &self.next {
+            None => None,
+            Some(Some(token)) => Some(token.as_str()),
+            Some(None) => return None,
+        };
+        let page = self
+            .client
+            .state_page(&self.topic, &self.request, token, None);
+        match page.await {
+            Ok(page) => {
+                self.next = Some(page.next_token.clone());
+                Some(Ok(page))
+            }
+            Err(error) => Some(Err(error)),
+        }
+    }
+}
+
+/// The token of the next page; `None` after the last one.
+pub(crate) fn next_page_token(headers: &HeaderMap) -> Option<String> {
+    header_text(headers, "x-nomad-nexttoken")
+        .filter(|token| !token.is_empty())
+        .map(str::to_owned)
+}
+
+pub(crate) fn header_text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    headers.get(name)?.to_str().ok()
+}

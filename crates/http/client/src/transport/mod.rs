@@ -1,0 +1,8 @@
+//! Sends requests to the servers of a cluster, and fails over between them.
+
+pub(crate) mod addresses;
+pub(crate) mod client;
+pub(crate) mod discovery;
+pub(crate) mod discovery_schedule;
+pub(crate) mod http_clients;
+pub(crate) mod pass;

@@ -1,0 +1,227 @@
+//! `tidings app`: manages applications, which are programs with their own credentials.
+
+use std::fmt;
+use std::process::ExitCode;
+
+use anyhow::{Context as _, bail};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use clap::{Args, Subcommand, ValueEnum};
+use serde_json::{Value, json};
+use tidings_client::Client;
+
+use crate::random_key::random_key;
+use crate::terminal::output::{self, OutputArgs};
+use crate::terminal::printable::printable;
+use crate::terminal::table::table;
+
+/// Verbs for applications.
+#[derive(Debug, Subcommand)]
+pub enum AppVerb {
+    /// Add an application, or change its role or secret
+    #[command(
+        visible_alias = "create",
+        after_help = "\
+Examples:
+  tidings app add dashboard
+  tidings app add importer --role write --secret @/etc/importer/secret
+  tidings app add importer --role read
+  tidings app add ci --policy team-a
+
+The application signs a token for each request with its secret. A generated secret is printed only
+once."
+    )]
+    Add(AddArgs),
+    /// Remove an application; agents then reject its tokens
+    #[command(
+        visible_aliases = ["rm", "delete", "remove"],
+        after_help = "Examples:\n  tidings app del dashboard"
+    )]
+    Del(NameArgs),
+    /// Show the role of an application
+    #[command(
+        visible_alias = "show",
+        after_help = "Examples:\n  tidings app get dashboard"
+    )]
+    Get(NameArgs),
+    /// List all applications and their roles
+    #[command(
+        visible_alias = "ls",
+        after_help = "Examples:\n  tidings app list\n  tidings app list --output json"
+    )]
+    List(ListArgs),
+}
+
+#[derive(Args)]
+pub struct AddArgs {
+    /// Name of the application, which its tokens contain as the claim `iss`
+    #[arg(value_name = "ID")]
+    id: String,
+    /// Secret that signs its tokens, at least 32 bytes; @FILE reads it from a file [default: generated for
+    /// a new application]
+    #[arg(long, value_name = "SECRET")]
+    secret: Option<String>,
+    /// What the application may do [default: read for a new application]
+    #[arg(long, value_enum, value_name = "ROLE")]
+    role: Option<Role>,
+    /// Policy whose permissions it gets instead of those of a role; can be repeated
+    #[arg(long = "policy", value_name = "NAME", conflicts_with = "role")]
+    policies: Vec<String>,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+/// Does not contain the secret.
+impl fmt::Debug for AddArgs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("AddArgs").finish_non_exhaustive()
+    }
+}
+
+/// Permissions. Each role includes those before it.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Role {
+    /// Follow events; read the state and the status
+    Read,
+    /// Also publish events and change the state
+    Write,
+    /// Also manage servers, webhooks, settings and snapshots
+    Operate,
+}
+
+#[derive(Args, Debug)]
+pub struct NameArgs {
+    /// Name of the application
+    #[arg(value_name = "ID")]
+    id: String,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+#[derive(Args, Debug)]
+pub struct ListArgs {
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+pub async fn run(verb: AppVerb, client: Client) -> anyhow::Result<ExitCode> {
+    match verb {
+        AppVerb::Add(args) => add(args, &client).await?,
+        AppVerb::Del(NameArgs { id, output }) => {
+            let removed = client.remove_application(&id).await;
+            let removed = removed.with_context(|| format!("cannot remove application {id}"))?;
+            output::print_response(&removed, output, |_, _| {
+                format!("removed application {}\n", printable(&id))
+            })?;
+        }
+        AppVerb::Get(NameArgs { id, output }) => {
+            let applications = client.applications().await;
+            let applications =
+                applications.with_context(|| format!("cannot show application {id}"))?;
+            let mut all = self::applications(&applications);
+            let Some(application) = all.find(|application| application["Id"] == *id) else {
+                bail!("there is no application {id}: `tidings app list` shows all");
+            };
+            output::print_response(application, output, |application, _| {
+                render(&json!({ "Applications": [application] }))
+            })?;
+        }
+        AppVerb::List(ListArgs { output }) => {
+            let applications = client.applications().await;
+            let applications = applications.context("cannot list the applications")?;
+            output::print_response(&applications, output, |applications, _| {
+                render(applications)
+            })?;
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn add(args: AddArgs, client: &Client) -> anyhow::Result<()> {
+    let id = &args.id;
+    let existing = client.applications().await;
+    let existing = existing.context("cannot list the applications")?;
+    let is_new = applications(&existing).all(|it| it["Id"] != id.as_str());
+    let generated = match (&args.secret, is_new) {
+        (None, true) => Some(URL_SAFE_NO_PAD.encode(random_key()?)),
+        _ => None,
+    };
+    let given = args.secret.as_deref().map(read_secret).transpose()?;
+    let mut change = json!({});
+    if let Some(secret) = generated.as_ref().or(given.as_ref()) {
+        change["Secret"] = json!(secret);
+    }
+    if let Some(role) = args.role.as_ref().and_then(Role::to_possible_value) {
+        change["Role"] = json!(role.get_name());
+        // Policies would apply instead.
+        change["Policies"] = json!([]);
+    }
+    if !args.policies.is_empty() {
+        change["Policies"] = json!(args.policies);
+    }
+    let application = client.put_application(id, &change).await;
+    let mut application =
+        application.with_context(|| format!("cannot add or change application {id}"))?;
+    output::print_warning(&application);
+    if let Some(secret) = &generated {
+        application["Secret"] = json!(secret);
+    }
+    output::print_response(&application, args.output, |application, _| {
+        let permissions = match policies(application) {
+            policies if policies.is_empty() => {
+                let role = application["Role"].as_str().unwrap_or_default();
+                format!("has the role {}", printable(role))
+            }
+            policies => format!("has the permissions of {}", printable(&policies)),
+        };
+        let secret = generated.map(|secret| format!("Secret: {secret}\n"));
+        let secret = secret.unwrap_or_default();
+        format!("application {} {permissions}\n{secret}", printable(id))
+    })
+}
+
+/// The secret on the command line, or in the file that it names.
+fn read_secret(text: &str) -> anyhow::Result<String> {
+    let secret = match text.strip_prefix('@') {
+        Some(path) => {
+            let read = tidings_text_file::read(path);
+            let read = read.with_context(|| format!("cannot read the secret from {path}"))?;
+            read.trim_end_matches(['\r', '\n']).to_owned()
+        }
+        None => text.to_owned(),
+    };
+    if secret.is_empty() {
+        bail!("the secret is empty; omit --secret to generate one for a new application");
+    }
+    Ok(secret)
+}
+
+fn applications(response: &Value) -> impl Iterator<Item = &Value> {
+    response["Applications"].as_array().into_iter().flatten()
+}
+
+/// The names of the application's policies, as text; empty if it has a role.
+fn policies(application: &Value) -> String {
+    let names = application["Policies"].as_array().into_iter().flatten();
+    names
+        .filter_map(Value::as_str)
+        .collect::<Vec<_>>()
+        .join(", ")
+}
+
+fn render(response: &Value) -> String {
+    let row = |application: &Value| {
+        let text = |field: &str| application[field].as_str().unwrap_or_default().to_owned();
+        let policies = policies(application);
+        let role = match policies.is_empty() {
+            true => text("Role"),
+            false => String::new(),
+        };
+        [text("Id"), role, policies].map(|cell| printable(&cell).into_owned())
+    };
+    let rows: Vec<Vec<String>> = applications(response).map(|it| row(it).to_vec()).collect();
+    match rows.is_empty() {
+        true => "There are no applications. Add one with: tidings app add NAME\n".to_owned(),
+        false => table(&["ID", "ROLE", "POLICIES"], &rows),
+    }
+}

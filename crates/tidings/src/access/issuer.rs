@@ -1,0 +1,125 @@
+//! `tidings issuer`: systems whose JSON Web Tokens give access.
+
+use std::process::ExitCode;
+
+use anyhow::{Context as _, bail};
+use clap::{Args, Subcommand};
+use serde_json::Value;
+use tidings_client::Client;
+
+use crate::options::description_file::read_description;
+use crate::terminal::output::{self, OutputArgs};
+use crate::terminal::printable::printable;
+use crate::terminal::table::table;
+
+/// Verbs for issuers of tokens.
+#[derive(Debug, Subcommand)]
+pub enum IssuerVerb {
+    /// Add or replace an issuer
+    #[command(visible_aliases = ["add", "create"], after_help = "\
+Examples:
+  tidings issuer put nomad nomad.toml
+
+A job of Nomad with an identity that has `aud = [\"tidings\"]` and a `ttl` then needs no stored secret,
+with this nomad.toml:
+  jwks_url = \"http://127.0.0.1:4646/.well-known/jwks.json\"
+  audience = \"tidings\"
+  [[grants]]
+  claims = { nomad_namespace = \"team-a\" }
+  policies = [\"team-a\"]")]
+    Put(PutArgs),
+    /// Show an issuer
+    #[command(
+        visible_alias = "show",
+        after_help = "Examples:\n  tidings issuer get nomad"
+    )]
+    Get(NameArgs),
+    /// List all issuers
+    #[command(visible_alias = "ls", after_help = "Examples:\n  tidings issuer list")]
+    List(OutputArgs),
+    /// Delete an issuer; its tokens give no access any more
+    #[command(
+        visible_aliases = ["rm", "del", "remove"],
+        after_help = "Examples:\n  tidings issuer delete nomad"
+    )]
+    Delete(NameArgs),
+}
+
+#[derive(Args, Debug)]
+pub struct PutArgs {
+    /// Name of the issuer
+    #[arg(value_name = "NAME")]
+    name: String,
+    /// File that describes the issuer in TOML or JSON; - reads standard input
+    #[arg(value_name = "FILE")]
+    file: String,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+#[derive(Args, Debug)]
+pub struct NameArgs {
+    /// Name of the issuer
+    #[arg(value_name = "NAME")]
+    name: String,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+pub async fn run(verb: IssuerVerb, client: Client) -> anyhow::Result<ExitCode> {
+    match verb {
+        IssuerVerb::Put(PutArgs { name, file, output }) => {
+            let stored = client.put_issuer(&name, &read_description(&file)?).await;
+            let stored = stored.with_context(|| format!("cannot store the issuer {name}"))?;
+            output::print_warning(&stored);
+            output::print_response(&stored, output, |_, _| {
+                format!("stored the issuer {}\n", printable(&name))
+            })?;
+        }
+        IssuerVerb::Get(NameArgs { name, output }) => {
+            let issuers = client.issuers().await;
+            let issuers = issuers.with_context(|| format!("cannot show the issuer {name}"))?;
+            let mut all = issuers["Issuers"].as_array().into_iter().flatten();
+            let Some(issuer) = all.find(|issuer| issuer["Name"] == *name) else {
+                bail!("there is no issuer {name}: `tidings issuer list` shows all");
+            };
+            // Indented for people: the grants are nested.
+            output::print_response(issuer, output, |issuer, _| {
+                let lines = format!("{issuer:#}");
+                let lines = lines.lines().map(|line| printable(line) + "\n");
+                lines.collect()
+            })?;
+        }
+        IssuerVerb::List(output) => {
+            let issuers = client.issuers().await.context("cannot list the issuers")?;
+            output::print_response(&issuers, output, |issuers, _| render(issuers))?;
+        }
+        IssuerVerb::Delete(NameArgs { name, output }) => {
+            let deleted = client.delete_issuer(&name).await;
+            let deleted = deleted.with_context(|| format!("cannot delete the issuer {name}"))?;
+            output::print_response(&deleted, output, |_, _| {
+                format!("deleted the issuer {}\n", printable(&name))
+            })?;
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn render(response: &Value) -> String {
+    let issuers = response["Issuers"].as_array().into_iter().flatten();
+    let rows: Vec<Vec<String>> = issuers
+        .map(|issuer| {
+            let text =
+                |field: &str| printable(issuer[field].as_str().unwrap_or_default()).into_owned();
+            let keys = match issuer["JwksUrl"].is_string() {
+                true => text("JwksUrl"),
+                false => String::from("(stored)"),
+            };
+            vec![text("Name"), text("Audience"), keys]
+        })
+        .collect();
+    match rows.is_empty() {
+        true => "There are no issuers. Add one with: tidings issuer put NAME FILE\n".to_owned(),
+        false => table(&["NAME", "AUDIENCE", "KEYS"], &rows),
+    }
+}

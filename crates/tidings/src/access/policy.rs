@@ -1,0 +1,220 @@
+//! `tidings policy`: named sets of permissions.
+
+use std::process::ExitCode;
+
+use anyhow::{Context as _, bail};
+use clap::{Args, Subcommand};
+use serde_json::{Value, json};
+use tidings_client::Client;
+
+use crate::options::description_file::read_description;
+use crate::terminal::output::{self, OutputArgs};
+use crate::terminal::printable::printable;
+use crate::terminal::table::table;
+
+/// Verbs for policies.
+#[derive(Debug, Subcommand)]
+pub enum PolicyVerb {
+    /// Add or replace a policy
+    #[command(visible_aliases = ["add", "create"], after_help = "\
+Examples:
+  tidings policy put team-a --allow team-a=read,publish --right webhooks=write
+  tidings policy put deploys --allow '*:Deploy=read'
+  tidings policy put team-a team-a.toml
+
+--allow takes NAMESPACE=PERMISSIONS or NAMESPACE:TOPIC=PERMISSIONS. The permissions are read, publish, write
+(entries of the state) and deny, which overrides all others. A * stands for the rest of a name. The rights
+webhooks, catalog, agents, servers and access are read or write.
+
+A file has the same in TOML or JSON:
+  [[rules]]
+  namespace = \"team-a\"
+  topic = \"Deploy\"
+  key_prefix = \"web/\"
+  permissions = [\"read\", \"publish\"]
+  [rights]
+  webhooks = \"write\"")]
+    Put(PutArgs),
+    /// Show a policy
+    #[command(
+        visible_alias = "show",
+        after_help = "Examples:\n  tidings policy get team-a\n  tidings policy get team-a --output json"
+    )]
+    Get(NameArgs),
+    /// List all policies
+    #[command(visible_alias = "ls", after_help = "Examples:\n  tidings policy list")]
+    List(OutputArgs),
+    /// Delete a policy; its tokens lose these permissions at once
+    #[command(
+        visible_aliases = ["rm", "del", "remove"],
+        after_help = "Examples:\n  tidings policy delete team-a"
+    )]
+    Delete(NameArgs),
+}
+
+#[derive(Args, Debug)]
+pub struct PutArgs {
+    /// Name of the policy; `anonymous` applies to requests without a token
+    #[arg(value_name = "NAME")]
+    name: String,
+    /// File with the policy in TOML or JSON; - reads standard input
+    #[arg(value_name = "FILE", conflicts_with_all = ["allow", "rights"])]
+    file: Option<String>,
+    /// Permissions for a namespace, or for one topic in it; can be repeated
+    #[arg(long, value_name = "NAMESPACE[:TOPIC]=PERMISSIONS")]
+    allow: Vec<String>,
+    /// Permission for something other than events, such as webhooks=write; can be repeated
+    #[arg(long = "right", value_name = "RIGHT=LEVEL")]
+    rights: Vec<String>,
+    /// What the policy is for
+    #[arg(long, value_name = "TEXT", conflicts_with = "file")]
+    description: Option<String>,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+#[derive(Args, Debug)]
+pub struct NameArgs {
+    /// Name of the policy
+    #[arg(value_name = "NAME")]
+    name: String,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+pub async fn run(verb: PolicyVerb, client: Client) -> anyhow::Result<ExitCode> {
+    match verb {
+        PolicyVerb::Put(args) => {
+            let policy = match &args.file {
+                Some(file) => read_description(file)?,
+                None => from_options(&args)?,
+            };
+            let name = &args.name;
+            let stored = client.put_policy(name, &policy).await;
+            let stored = stored.with_context(|| format!("cannot store the policy {name}"))?;
+            output::print_warning(&stored);
+            output::print_response(&stored, args.output, |policy, _| render(policy))?;
+        }
+        PolicyVerb::Get(NameArgs { name, output }) => {
+            let policy = client.policy(&name).await;
+            let policy = policy.with_context(|| format!("cannot read the policy {name}"))?;
+            output::print_response(&policy, output, |policy, _| render(policy))?;
+        }
+        PolicyVerb::List(output) => {
+            let policies = client
+                .policies()
+                .await
+                .context("cannot list the policies")?;
+            output::print_response(&policies, output, |policies, _| render_list(policies))?;
+        }
+        PolicyVerb::Delete(NameArgs { name, output }) => {
+            let deleted = client.delete_policy(&name).await;
+            let deleted = deleted.with_context(|| format!("cannot delete the policy {name}"))?;
+            output::print_response(&deleted, output, |_, _| {
+                format!("deleted the policy {}\n", printable(&name))
+            })?;
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn from_options(args: &PutArgs) -> anyhow::Result<Value> {
+    if args.allow.is_empty() && args.rights.is_empty() {
+        bail!("the policy permits nothing: name a file, or use --allow or --right");
+    }
+    let rules: anyhow::Result<Vec<Value>> =
+        args.allow.iter().map(|text| parse_rule(text)).collect();
+    let mut rights = json!({});
+    for text in &args.rights {
+        let Some((right, level)) = text.split_once('=') else {
+            bail!("--right {text} has no level: use, for example, webhooks=write");
+        };
+        rights[right] = level.into();
+    }
+    let description = args.description.as_deref().unwrap_or_default();
+    Ok(json!({ "Description": description, "Rules": rules?, "Rights": rights }))
+}
+
+/// Parses `NAMESPACE[:TOPIC]=PERMISSIONS`.
+fn parse_rule(text: &str) -> anyhow::Result<Value> {
+    let Some((events, permissions)) = text.rsplit_once('=') else {
+        bail!("--allow {text} has no permissions: use, for example, team-a=read,publish");
+    };
+    let (namespace, topic) = events.split_once(':').unwrap_or((events, "*"));
+    let permissions: Vec<&str> = permissions.split(',').map(str::trim).collect();
+    Ok(json!({ "Namespace": namespace.trim(), "Topic": topic.trim(), "Permissions": permissions }))
+}
+
+fn render(policy: &Value) -> String {
+    let text = |value: &Value, field: &str| {
+        printable(value[field].as_str().unwrap_or_default()).into_owned()
+    };
+    let mut out = format!(
+        "{}  {}\n",
+        text(policy, "Name"),
+        text(policy, "Description")
+    );
+    out.truncate(out.trim_end().len());
+    out.push('\n');
+    let rows: Vec<Vec<String>> = (policy["Rules"].as_array().into_iter().flatten())
+        .map(|rule| {
+            let permissions = rule["Permissions"].as_array().into_iter().flatten();
+            let permissions: Vec<&str> = permissions.filter_map(Value::as_str).collect();
+            let namespace = match text(rule, "Namespace") {
+                namespace if namespace.is_empty() => String::from("(none)"),
+                namespace => namespace,
+            };
+            let key = text(rule, "KeyPrefix") + "*";
+            let permissions = printable(&permissions.join(", ")).into_owned();
+            vec![namespace, text(rule, "Topic"), key, permissions]
+        })
+        .collect();
+    if !rows.is_empty() {
+        out.push('\n');
+        out.push_str(&table(&["NAMESPACE", "TOPIC", "KEY", "PERMISSIONS"], &rows));
+    }
+    let rights = policy["Rights"].as_object().into_iter().flatten();
+    let rights: Vec<Vec<String>> = rights
+        .filter(|(_, level)| *level != "none")
+        .map(|(right, level)| {
+            let level = printable(level.as_str().unwrap_or_default()).into_owned();
+            vec![printable(&right.to_lowercase()).into_owned(), level]
+        })
+        .collect();
+    if !rights.is_empty() {
+        out.push('\n');
+        out.push_str(&table(&["RIGHT", "LEVEL"], &rights));
+    }
+    out
+}
+
+fn render_list(response: &Value) -> String {
+    let policies = response["Policies"].as_array().into_iter().flatten();
+    let rows: Vec<Vec<String>> = policies
+        .map(|policy| {
+            let text =
+                |field: &str| printable(policy[field].as_str().unwrap_or_default()).into_owned();
+            vec![text("Name"), text("Description")]
+        })
+        .collect();
+    let built_in = "The policies management (everything) and agent (for relays) always exist.\n";
+    match rows.is_empty() {
+        true => format!("There are no policies of your own. {built_in}"),
+        false => table(&["NAME", "DESCRIPTION"], &rows),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rules_name_a_namespace_and_optionally_a_topic() {
+        let rule = parse_rule("team-a: Deploy = read, publish").unwrap();
+        let expected =
+            json!({ "Namespace": "team-a", "Topic": "Deploy", "Permissions": ["read", "publish"] });
+        assert_eq!(rule, expected);
+        assert_eq!(parse_rule("a=read").unwrap()["Topic"], "*");
+        assert!(parse_rule("a").is_err());
+    }
+}

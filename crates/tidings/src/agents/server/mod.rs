@@ -1,0 +1,221 @@
+//! `tidings server`: lists and manages the servers that store the timeline.
+
+mod recover;
+
+use std::process::ExitCode;
+
+use anyhow::{Context as _, bail};
+use clap::{Args, Subcommand};
+use tidings_client::{Client, Server};
+
+use crate::terminal::output::{self, OutputArgs, Style, TerminalStyle, format_number};
+use crate::terminal::printable::printable;
+use crate::terminal::table::table;
+
+/// Verbs for servers.
+#[derive(Debug, Subcommand)]
+pub enum ServerVerb {
+    /// List the servers with their role and progress
+    #[command(
+        visible_alias = "ls",
+        after_help = "\
+Examples:
+  tidings server list
+  tidings server list --output json | jq -r '.Servers[].Name'"
+    )]
+    List(ListArgs),
+    /// Show a server
+    #[command(
+        visible_alias = "show",
+        after_help = "Examples:\n  tidings server get s1"
+    )]
+    Get(NamedArgs),
+    /// Remove a server from the cluster, for example one that is dead
+    #[command(visible_aliases = ["rm", "del", "delete"], after_help = "\
+Examples:
+  tidings server remove s3
+
+A removed server can only return with an empty data directory. A majority of the servers must
+run; if it is lost for good, use `tidings server recover`.")]
+    Remove(NamedArgs),
+    /// Continue with one surviving server after the majority is lost for good
+    #[command(after_help = "\
+Examples:
+  systemctl stop tidings
+  tidings server recover --data-dir /var/lib/tidings --dry-run
+  tidings server recover --data-dir /var/lib/tidings
+  systemctl start tidings
+
+The server becomes a cluster of one, with everything that it has stored. Events that only the
+other servers had are lost, so the timeline gets a new id. Further servers join with empty data
+directories. If a majority can be started again, do that instead: it loses nothing.")]
+    Recover(recover::RecoverArgs),
+    /// Make another server the leader
+    #[command(
+        name = "transfer-leader",
+        after_help = "\
+Examples:
+  tidings server transfer-leader
+  tidings server transfer-leader --to s2"
+    )]
+    TransferLeader(TransferArgs),
+    /// Give a standby server a vote
+    #[command(after_help = "Examples:\n  tidings server promote s4")]
+    Promote(NamedArgs),
+}
+
+#[derive(Args, Debug)]
+pub struct ListArgs {
+    #[command(flatten)]
+    pub output: OutputArgs,
+}
+
+#[derive(Args, Debug)]
+pub struct NamedArgs {
+    /// Name or id of the server, as in `tidings server list`
+    #[arg(value_name = "NAME")]
+    pub name: String,
+    #[command(flatten)]
+    pub output: OutputArgs,
+}
+
+#[derive(Args, Debug)]
+pub struct TransferArgs {
+    /// Name or id of the new leader [default: the server that has most of the log]
+    #[arg(long, value_name = "NAME")]
+    pub to: Option<String>,
+    #[command(flatten)]
+    pub output: OutputArgs,
+}
+
+/// `client` is only called by verbs that need a running agent.
+pub async fn run(
+    verb: ServerVerb,
+    client: impl FnOnce() -> anyhow::Result<Client>,
+) -> anyhow::Result<ExitCode> {
+    match verb {
+        ServerVerb::Recover(args) => recover::run(&args).await?,
+        ServerVerb::List(ListArgs { output }) => {
+            let servers = client()?
+                .servers()
+                .await
+                .context("cannot list the servers")?;
+            output::print_response(&servers, output, |servers, terminal| {
+                render(&servers.servers, terminal)
+            })?;
+        }
+        ServerVerb::Get(NamedArgs { name, output }) => {
+            let servers = client()?.servers().await;
+            let servers = servers.with_context(|| format!("cannot show server {name}"))?;
+            let mut all = servers.servers.into_iter();
+            let Some(server) = all.find(|server| server.name == name || server.id == name) else {
+                bail!("there is no server {name}: `tidings server list` shows all");
+            };
+            output::print_response(&server, output, |server, terminal| {
+                render(std::slice::from_ref(server), terminal)
+            })?;
+        }
+        ServerVerb::Remove(NamedArgs { name, output }) => {
+            let removed = client()?.remove_server(&name).await;
+            let removed = removed.with_context(|| format!("cannot remove server {name}"))?;
+            output::print_response(&removed, output, |_, _| {
+                format!("removed server {}\n", printable(&name))
+            })?;
+        }
+        ServerVerb::Promote(NamedArgs { name, output }) => {
+            let promoted = client()?.promote_server(&name).await;
+            let promoted = promoted.with_context(|| format!("cannot promote server {name}"))?;
+            output::print_response(&promoted, output, |_, _| {
+                format!("server {} now has a vote\n", printable(&name))
+            })?;
+        }
+        ServerVerb::TransferLeader(TransferArgs { to, output }) => {
+            let transferred = client()?.transfer_leader(to.as_deref()).await;
+            let transferred = transferred.context("cannot transfer the leadership")?;
+            output::print_response(&transferred, output, |transferred, _| {
+                match &transferred.leader {
+                    Some(leader) => format!("server {} is now the leader\n", printable(leader)),
+                    None => "the leader stepped down; the new one is not known yet\n".to_owned(),
+                }
+            })?;
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// A table of the servers, sorted by name.
+pub fn render(servers: &[Server], terminal: TerminalStyle) -> String {
+    let or_dash = |text: &str| match text {
+        "" => "-".to_owned(),
+        text => printable(text).into_owned(),
+    };
+    let mut servers: Vec<&Server> = servers.iter().collect();
+    servers.sort_by(|a, b| a.name.cmp(&b.name));
+    let rows: Vec<Vec<String>> = servers
+        .iter()
+        .map(|server| {
+            let role = printable(&server.role);
+            let role = match server.leader {
+                true => terminal.paint(Style::Green, &format!("{role} (leader)")),
+                false => role.into_owned(),
+            };
+            let last_contact = server.last_contact_ms.map(format_millis);
+            vec![
+                printable(&server.name).into_owned(),
+                role,
+                or_dash(&server.http),
+                or_dash(&server.peer),
+                last_contact.unwrap_or_else(|| "-".to_owned()),
+                server.matched.map_or_else(|| "-".to_owned(), format_number),
+                or_dash(&server.id),
+            ]
+        })
+        .collect();
+    table(
+        &[
+            "NAME",
+            "ROLE",
+            "HTTP",
+            "PEER",
+            "LAST CONTACT",
+            "LOG INDEX",
+            "ID",
+        ],
+        &rows,
+    )
+}
+
+fn format_millis(millis: u64) -> String {
+    match millis {
+        0..10_000 => format!("{millis} ms"),
+        _ => format!("{} s", format_number(millis / 1000)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn servers_are_listed_by_name() {
+        let server = |name: &str, leader| Server {
+            id: "12".to_owned(),
+            name: name.to_owned(),
+            peer: "10.0.0.1:7481".to_owned(),
+            http: String::new(),
+            role: "voter".to_owned(),
+            leader,
+            last_contact_ms: (!leader).then_some(70_000),
+            matched: Some(4711),
+        };
+        assert_eq!(
+            render(
+                &[server("s2\u{1b}", false), server("s1", true)],
+                TerminalStyle::PLAIN
+            ),
+            "NAME      ROLE            HTTP  PEER           LAST CONTACT  LOG INDEX  ID\n\
+             s1        voter (leader)  -     10.0.0.1:7481  -             4,711      12\n\
+             s2\\u{1b}  voter           -     10.0.0.1:7481  70 s          4,711      12\n"
+        );
+    }
+}

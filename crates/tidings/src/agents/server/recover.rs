@@ -1,0 +1,133 @@
+//! `tidings server recover`: continues with one surviving server after the majority is lost.
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::{MetadataExt as _, lchown};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+use clap::Args;
+use futures_util::future::join_all;
+use serde_json::json;
+use tidings_raft::{FormerServer, Recovery};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use crate::terminal::confirmation::confirm;
+use crate::terminal::output::{self, OutputArgs, format_number};
+use crate::terminal::printable::printable;
+
+/// How long another server may take to accept a connection before it counts as lost.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+
+const WITHOUT_TERMINAL: &str = "a recovery cannot be undone and needs confirmation, but there is no terminal; check its effect with --dry-run, then repeat the command with --yes";
+
+#[derive(Args, Debug)]
+pub struct RecoverArgs {
+    /// Data directory of the surviving server; its agent must be stopped
+    #[arg(long, value_name = "DIR")]
+    data_dir: PathBuf,
+    /// Only show the last log entry, and the servers that would be removed
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+    /// Continue although a program accepts connections at the address of another server
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+pub async fn run(args: &RecoverArgs) -> anyhow::Result<()> {
+    let path = args.data_dir.display();
+    let failed = || format!("cannot recover from {path}");
+    let recovery = Recovery::open(&args.data_dir).await.with_context(failed)?;
+    let recovered = recover(recovery, args).await.with_context(failed);
+    let returned = return_files_to_owner(&args.data_dir);
+    recovered?;
+    returned.with_context(|| {
+        format!("cannot give the new files to the owner of {path}; do that with chown")
+    })
+}
+
+async fn recover(recovery: Recovery, args: &RecoverArgs) -> anyhow::Result<()> {
+    let (others, (term, index)) = (recovery.former_servers(), recovery.last_entry());
+    let names: Vec<&str> = others.iter().map(|other| other.name.as_str()).collect();
+    let mut response = json!({
+        "Server": recovery.name(),
+        "Term": term,
+        "LogIndex": index,
+        "Removed": names,
+    });
+    let name = printable(recovery.name()).into_owned();
+    let removed = printable(&names.join(", ")).into_owned();
+    let plan = format!(
+        "the log of {name} ends in term {term}, at index {}\na recovery removes {removed}; events that only they have are lost\n",
+        format_number(index)
+    );
+    if args.dry_run {
+        output::print_response(&response, args.output, |_, _| plan.clone())?;
+        return Ok(());
+    }
+    if !args.force {
+        check_stopped(&others).await?;
+    }
+    if !args.yes {
+        let question = format!("{plan}Continue with {name} alone?");
+        confirm(&question, WITHOUT_TERMINAL).await?;
+    }
+    let recovered = recovery.complete().await?;
+    let (timeline, newest) = (recovered.timeline.to_string(), recovered.newest.get());
+    response["Timeline"] = json!(timeline);
+    response["Newest"] = json!(newest);
+    output::print_response(&response, args.output, |_, _| {
+        format!(
+            "removed {removed}: {name} is now the only server\n\
+             the timeline has the new id {timeline}, and continues after frame {}\n\
+             next: start {name} as before; then start further servers with empty data directories and {name} in peers.join\n",
+            format_number(newest)
+        )
+    })?;
+    Ok(())
+}
+
+/// Fails if another server still runs: the cluster may be intact, or that server may have more data.
+async fn check_stopped(others: &[FormerServer]) -> anyhow::Result<()> {
+    let connections = others
+        .iter()
+        .map(|other| timeout(CONNECT_TIMEOUT, TcpStream::connect(&other.address)));
+    let connections = join_all(connections).await;
+    let mut answers = others.iter().zip(connections);
+    match answers.find(|(_, connection)| matches!(connection, Ok(Ok(_)))) {
+        Some((FormerServer { name, address }, _)) => bail!(
+            "server {name} still accepts connections at {address}. If a majority of the servers can run, start them: that loses nothing. Otherwise, stop all servers first. If another program has that address, use --force"
+        ),
+        None => Ok(()),
+    }
+}
+
+/// Gives files that root has created to the owner of the data directory, whose agent could not read them.
+fn return_files_to_owner(data_dir: &Path) -> io::Result<()> {
+    let owner = fs::metadata(data_dir)?;
+    if owner.uid() == 0 || !rustix::process::geteuid().is_root() {
+        return Ok(());
+    }
+    let mut folders = vec![data_dir.to_owned()];
+    while let Some(folder) = folders.pop() {
+        for entry in fs::read_dir(folder)? {
+            let entry = entry?;
+            // Does not follow a symbolic link.
+            let metadata = entry.metadata()?;
+            if metadata.uid() == 0 {
+                lchown(entry.path(), Some(owner.uid()), Some(owner.gid()))?;
+            }
+            if metadata.is_dir() {
+                folders.push(entry.path());
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,347 @@
+//! `tidings status`: shows the status of an agent.
+
+use std::fmt::Write as _;
+use std::process::ExitCode;
+
+use anyhow::Context as _;
+use clap::Args;
+use serde_json::{Value, json};
+use tidings_client::{Client, Health, Server};
+
+use crate::terminal::output::{self, Format, OutputArgs, Style, TerminalStyle, format_number};
+use crate::terminal::printable::printable;
+
+/// The arguments of `tidings status`.
+#[derive(Args, Debug)]
+pub struct StatusArgs {
+    /// Only check whether the agent is ready, for health checks: needs no token, and fails if it is not
+    #[arg(long)]
+    pub ready: bool,
+    #[command(flatten)]
+    pub output: OutputArgs,
+}
+
+pub async fn run(args: StatusArgs, client: Client) -> anyhow::Result<ExitCode> {
+    if args.ready {
+        return check_readiness(args.output, &client).await;
+    }
+    let status = client.status().await.context("cannot get the status")?;
+    let text = match args.output.format {
+        Format::Json => format!("{}\n", status.as_value()),
+        Format::Text => {
+            let health = client.health().await.context("cannot get the health")?;
+            render(
+                status.as_value(),
+                &health,
+                &client.address(),
+                TerminalStyle::for_stdout(),
+            )
+        }
+    };
+    output::print(&text).context("cannot write to standard output")?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Succeeds if the agent accepts and serves events.
+async fn check_readiness(output: OutputArgs, client: &Client) -> anyhow::Result<ExitCode> {
+    let health = client.health().await.context("cannot get the health")?;
+    let response = json!({ "Ready": health.is_ready(), "NotReady": health.not_ready });
+    output::print_response(&response, output, |_, terminal| {
+        format!("{}\n", readiness(&health, &client.address(), terminal))
+    })?;
+    Ok(ExitCode::from(u8::from(!health.is_ready())))
+}
+
+/// For example `http://127.0.0.1:7480 is ready`.
+fn readiness(health: &Health, address: &str, terminal: TerminalStyle) -> String {
+    let ready = match &health.not_ready {
+        None => terminal.paint(Style::Green, "ready"),
+        Some(reason) => terminal.paint(Style::Red, &format!("not ready: {}", printable(reason))),
+    };
+    format!("{} is {ready}", terminal.paint(Style::Bold, address))
+}
+
+/// The readiness, then every field of the status under its own name, so that fields of later versions appear too.
+fn render(status: &Value, health: &Health, address: &str, terminal: TerminalStyle) -> String {
+    let mut facts = Vec::new();
+    let mut sections = Vec::new();
+    let mut servers_table = String::new();
+    let mut handlers = String::new();
+    let fields = status.as_object();
+    for (name, value) in fields.into_iter().flatten() {
+        match value {
+            // The first line shows this, from a newer response.
+            _ if matches!(name.as_str(), "Ready" | "NotReady") => {}
+            Value::Array(_) if name == "Servers" => {
+                if let Ok(servers) = serde_json::from_value::<Vec<Server>>(value.clone()) {
+                    servers_table = crate::agents::server::render(&servers, terminal);
+                }
+            }
+            Value::Object(parts) => {
+                let mut facts = Vec::new();
+                let mut value = value.clone();
+                if let Some(Value::Array(all)) = parts.get("Handlers") {
+                    handlers = all.iter().map(format_handler).collect();
+                    value["Handlers"] = Value::Null;
+                }
+                flatten("", &value, &mut facts);
+                sections.push((label(name), facts));
+            }
+            // Named objects, such as the clusters that the agent follows: one section each.
+            Value::Array(all) if all.iter().any(Value::is_object) => {
+                for one in all {
+                    let object_name = one["Name"].as_str().unwrap_or_default();
+                    let title = format!("{} {}", label(name), printable(object_name));
+                    let mut facts = Vec::new();
+                    let mut one = one.clone();
+                    one["Name"] = Value::Null;
+                    flatten("", &one, &mut facts);
+                    sections.push((title.trim_end().to_owned(), facts));
+                }
+            }
+            value => flatten(&label(name), value, &mut facts),
+        }
+    }
+    let all_facts = facts
+        .iter()
+        .chain(sections.iter().flat_map(|(_, facts)| facts));
+    let width = all_facts.map(|(name, _)| name.len()).max().unwrap_or(0);
+    let mut text = readiness(health, address, terminal) + "\n";
+    push_facts(&facts, width, terminal, &mut text);
+    for (name, facts) in &sections {
+        let _ = writeln!(text, "{}", terminal.paint(Style::Bold, name));
+        push_facts(facts, width, terminal, &mut text);
+    }
+    if !handlers.is_empty() {
+        let _ = writeln!(text, "{}", terminal.paint(Style::Bold, "handlers"));
+        text.push_str(&handlers);
+    }
+    if !servers_table.is_empty() {
+        let _ = writeln!(text, "{}", terminal.paint(Style::Bold, "servers"));
+        for line in servers_table.lines() {
+            let _ = writeln!(text, "  {line}");
+        }
+    }
+    text
+}
+
+/// An event handler: how often it ran and failed, and its last failure.
+fn format_handler(handler: &Value) -> String {
+    let count = |name: &str| handler[name].as_u64().unwrap_or(0);
+    let name = handler["Handler"].as_str().unwrap_or("?");
+    let runs = match count("Runs") {
+        1 => "1 run".to_owned(),
+        runs => format!("{} runs", format_number(runs)),
+    };
+    let mut line = format!("  {name}: {runs}");
+    for (field, description) in [
+        ("Failed", "failed"),
+        ("TimedOut", "timed out"),
+        ("Dropped", "events dropped"),
+        ("Running", "running"),
+        ("Waiting", "events waiting"),
+    ] {
+        if count(field) > 0 {
+            let _ = write!(line, ", {} {description}", format_number(count(field)));
+        }
+    }
+    if let Some(failure) = handler["Failures"].as_array().and_then(|all| all.last()) {
+        let event = failure["Event"].as_str().unwrap_or_default();
+        let ending = match &failure["Ending"] {
+            Value::String(ending) => label(ending),
+            Value::Object(ending) => ending
+                .iter()
+                .map(|(name, value)| match value.as_str() {
+                    Some(reason) => format!("{}: {reason}", label(name)),
+                    None => format!("{} {value}", label(name)),
+                })
+                .collect(),
+            other => other.to_string(),
+        };
+        let output = failure["Output"].as_str().unwrap_or_default();
+        let output = output.lines().last().unwrap_or_default();
+        let _ = write!(line, "; last failure on {event}: {ending}");
+        if !output.is_empty() {
+            let _ = write!(line, ": {output}");
+        }
+    }
+    format!("{}\n", printable(&line))
+}
+
+fn push_facts(
+    facts: &[(String, String)],
+    width: usize,
+    terminal: TerminalStyle,
+    text: &mut String,
+) {
+    for (name, value) in facts {
+        let spaces = " ".repeat(width - name.len());
+        let _ = writeln!(
+            text,
+            "  {}{spaces}  {value}",
+            terminal.paint(Style::Dim, name)
+        );
+    }
+}
+
+/// Adds the fields of nested objects with their path: `{"Log":{"First":1}}` becomes `log first`.
+fn flatten(path: &str, value: &Value, facts: &mut Vec<(String, String)>) {
+    let shown = match value {
+        Value::Object(members) => {
+            for (name, value) in members {
+                let name = label(name);
+                let path = if path.is_empty() {
+                    name
+                } else {
+                    format!("{path} {name}")
+                };
+                flatten(&path, value, facts);
+            }
+            return;
+        }
+        Value::Null => return,
+        Value::Bool(true) => "yes".to_owned(),
+        Value::Bool(false) => "no".to_owned(),
+        Value::String(text) => printable(text).into_owned(),
+        Value::Number(number) => match number.as_u64() {
+            Some(bytes) if path.ends_with("bytes") => format_bytes(bytes),
+            Some(seconds) if path.ends_with(" seconds") || path.ends_with(" s") => {
+                format_seconds(seconds)
+            }
+            Some(millis) if path.ends_with(" ms") => format!("{} ms", format_number(millis)),
+            Some(number) => format_number(number),
+            None => number.to_string(),
+        },
+        Value::Array(items) => {
+            let items: Vec<_> = items
+                .iter()
+                .map(|item| {
+                    item.as_str()
+                        .map_or_else(|| item.to_string(), str::to_owned)
+                })
+                .collect();
+            printable(&items.join(", ")).into_owned()
+        }
+    };
+    // The value includes the unit.
+    let units = [" seconds", " s", " ms"];
+    let name = units.iter().find_map(|unit| path.strip_suffix(unit));
+    facts.push((name.unwrap_or(path).to_owned(), shown));
+}
+
+/// A duration in its two largest units.
+fn format_seconds(seconds: u64) -> String {
+    let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
+    let (number, unit, rest, smaller_unit) = match (days, hours, minutes) {
+        (0, 0, 0) => return format!("{seconds} s"),
+        (0, 0, _) => (minutes, "min", seconds % 60, "s"),
+        (0, _, _) => (hours, "h", minutes % 60, "min"),
+        _ => (days, "d", hours % 24, "h"),
+    };
+    match rest {
+        0 => format!("{} {unit}", format_number(number)),
+        _ => format!("{} {unit} {rest} {smaller_unit}", format_number(number)),
+    }
+}
+
+/// Converts the name of a JSON field: `HistoryBytes` becomes `history bytes`.
+fn label(name: &str) -> String {
+    let mut text = String::new();
+    let mut after_lowercase = false;
+    for character in printable(name).chars() {
+        if character.is_ascii_uppercase() && after_lowercase {
+            text.push(' ');
+        }
+        after_lowercase = character.is_ascii_lowercase() || character.is_ascii_digit();
+        text.push(if character == '_' {
+            ' '
+        } else {
+            character.to_ascii_lowercase()
+        });
+    }
+    text
+}
+
+/// A number of bytes in binary units.
+pub fn format_bytes(bytes: u64) -> String {
+    const UNITS: [&str; 6] = ["KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
+    if bytes < 1024 {
+        return format!("{bytes} B");
+    }
+    let mut amount = bytes as f64 / 1024.0;
+    let mut unit = 0;
+    while amount >= 1024.0 && unit + 1 < UNITS.len() {
+        amount /= 1024.0;
+        unit += 1;
+    }
+    format!("{amount:.1} {}", UNITS[unit])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn status_fields_are_shown_under_their_names() {
+        let status = serde_json::json!({
+            "Node": "n1\u{1b}[2J",
+            "Log": {"First": 1, "Last": 12345},
+            "Storage": {"HistoryBytes": 5_000_000},
+            "UptimeSeconds": 3700,
+            "LastContactMs": 12,
+            "Settings": {"RetentionAgeS": 604_800},
+            "Leader": null,
+            "Ready": true,
+            "Servers": [{"Id": "7", "Name": "n1", "Role": "voter", "Leader": true}],
+        });
+        let health = Health { not_ready: None };
+        assert_eq!(
+            render(&status, &health, "http://h:1", TerminalStyle::PLAIN),
+            "http://h:1 is ready\n  last contact   12 ms\n  node           n1\\u{1b}[2J\n  uptime         1 h 1 min\nlog\n  first          1\n  last           12,345\nsettings\n  retention age  7 d\nstorage\n  history bytes  4.8 MiB\nservers\n  NAME  ROLE            HTTP  PEER  LAST CONTACT  LOG INDEX  ID\n  n1    voter (leader)  -     -     -             -          7\n"
+        );
+    }
+
+    #[test]
+    fn hanging_and_failing_handlers_are_reported() {
+        let handler = serde_json::json!({
+            "Handler": "user:deploy=./deploy.sh", "Runs": 1, "Running": 1, "Waiting": 7, "Failed": 1,
+            "Failures": [{"Event": "user-event: deploy", "Ending": {"Exited": 3}, "Output": ""}],
+        });
+        assert_eq!(
+            format_handler(&handler),
+            "  user:deploy=./deploy.sh: 1 run, 1 failed, 1 running, 7 events waiting; last failure on user-event: deploy: exited 3\n"
+        );
+        let handler = serde_json::json!({
+            "Handler": "x", "Failures": [{"Event": "e", "Ending": {"NotStarted": "no memory"}}],
+        });
+        assert_eq!(
+            format_handler(&handler),
+            "  x: 0 runs; last failure on e: not started: no memory\n"
+        );
+    }
+
+    #[test]
+    fn durations_use_the_two_largest_units() {
+        for (seconds, text) in [
+            (0, "0 s"),
+            (61, "1 min 1 s"),
+            (7300, "2 h 1 min"),
+            (86_400, "1 d"),
+            (90_000, "1 d 1 h"),
+        ] {
+            assert_eq!(format_seconds(seconds), text);
+        }
+    }
+
+    #[test]
+    fn byte_counts_use_binary_units() {
+        for (bytes, text) in [
+            (0, "0 B"),
+            (1023, "1023 B"),
+            (1024, "1.0 KiB"),
+            (u64::MAX, "16.0 EiB"),
+        ] {
+            assert_eq!(format_bytes(bytes), text);
+        }
+    }
+}

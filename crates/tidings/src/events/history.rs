@@ -1,0 +1,125 @@
+//! `tidings history`: prints the events that match, and ends.
+
+use std::io::{self, IsTerminal as _};
+use std::process::ExitCode;
+
+use anyhow::{Context as _, bail};
+use clap::Args;
+use tidings_client::{Client, ClientError, DescribedEvent, EventsRequest};
+
+use crate::options::selection::SelectionArgs;
+use crate::process::interrupt::until_interrupted;
+use crate::terminal::answer_notes::{self, Outcome};
+use crate::terminal::event_formatter::{EventFormatter, Layout};
+use crate::terminal::local_time;
+use crate::terminal::output::{self, Format, TerminalStyle};
+use crate::terminal::search_progress::SearchBar;
+
+/// Limit of the JSON of the events that `--limit` collects before it prints the oldest of them.
+const COLLECTED_BYTES_MAX: usize = 256 << 20;
+/// Collected events that are formatted and printed at once.
+const EVENTS_PER_WRITE: usize = 1000;
+
+/// The arguments of `tidings history`.
+#[derive(Args, Debug)]
+pub struct HistoryArgs {
+    #[command(flatten)]
+    pub selection: SelectionArgs,
+    /// Only the newest N matching events
+    #[arg(long, short = 'n', value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    pub limit: Option<u64>,
+    /// Only the oldest N matching events
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(conflicts_with_all = ["limit", "newest_first"])]
+    pub first: Option<u64>,
+    /// Print the newest event first
+    #[arg(long)]
+    pub newest_first: bool,
+    /// Output format; json prints each event with its summary on its own line
+    #[arg(long, value_enum, default_value_t, value_name = "FORMAT")]
+    pub output: Format,
+}
+
+pub async fn run(args: HistoryArgs, client: Client) -> anyhow::Result<ExitCode> {
+    until_interrupted(print_history(args, client)).await
+}
+
+async fn print_history(args: HistoryArgs, client: Client) -> anyhow::Result<()> {
+    let selection = args.selection.into_selection()?;
+    let mut request = EventsRequest::new(selection.clone());
+    request.summaries = true;
+    request.limit = args.limit.or(args.first);
+    request.newest_first = args.newest_first || args.limit.is_some();
+    let is_reversed = request.newest_first != args.newest_first;
+    let mut pages = client.events(request);
+
+    let mut printer = EventPrinter::new(args.output);
+    let mut bar = SearchBar::new();
+    let (mut collected, mut collected_bytes) = (Vec::new(), 0);
+    let mut is_empty = true;
+    while let Some(page) = pages.next().await {
+        let events = match page {
+            Err(ClientError::Gone { wanted }) => {
+                bar.hide();
+                let last = pages.oldest().previous();
+                eprintln!(
+                    "warning: retention removed frames {wanted} to {last} before they were read"
+                );
+                continue;
+            }
+            page => page.context("cannot read the history")?,
+        };
+        is_empty &= events.is_empty();
+        if is_reversed {
+            let sizes = events.iter().map(|found| found.json.get().len());
+            collected_bytes += sizes.sum::<usize>();
+            if collected_bytes > COLLECTED_BYTES_MAX {
+                bail!(
+                    "the events of --limit need more than {} MiB until the oldest is found: add --newest-first, or use --since instead",
+                    COLLECTED_BYTES_MAX >> 20
+                );
+            }
+            collected.extend(events);
+        } else if !events.is_empty() {
+            if io::stdout().is_terminal() {
+                bar.hide();
+            }
+            printer.print(&events).await?;
+        }
+        bar.show(pages.progress());
+    }
+    drop(bar);
+    collected.reverse();
+    for events in collected.chunks(EVENTS_PER_WRITE) {
+        printer.print(events).await?;
+    }
+    let outcome = Outcome {
+        is_empty,
+        oldest: pages.oldest(),
+        notice: pages.notice(),
+    };
+    answer_notes::print(&client, &selection, outcome).await;
+    Ok(())
+}
+
+struct EventPrinter {
+    format: Format,
+    formatter: EventFormatter,
+}
+
+impl EventPrinter {
+    fn new(format: Format) -> EventPrinter {
+        let terminal = TerminalStyle::for_stdout();
+        let formatter = EventFormatter::new(Layout::History, terminal, local_time::zone());
+        EventPrinter { format, formatter }
+    }
+
+    async fn print(&mut self, events: &[DescribedEvent]) -> anyhow::Result<()> {
+        let mut text = String::new();
+        match self.format {
+            Format::Text => self.formatter.push(events, &mut text),
+            Format::Json => text.extend(events.iter().flat_map(|it| [it.json.get(), "\n"])),
+        }
+        output::print_interruptibly(text).await
+    }
+}

@@ -1,0 +1,12 @@
+//! The verbs for events and the state.
+
+pub mod catalog;
+pub mod count;
+pub mod diff;
+pub mod emit;
+pub mod history;
+pub mod publish;
+pub mod reporters;
+pub mod state;
+pub mod stream;
+pub mod top;

@@ -1,0 +1,7 @@
+//! The process itself: its runtime, signals, memory and children.
+
+pub mod interrupt;
+#[cfg(target_os = "linux")]
+pub mod orphan_reaper;
+#[cfg(target_os = "linux")]
+pub mod program_memory;

@@ -1,0 +1,25 @@
+//! `tidings completions`: prints a completion script for a shell.
+
+use std::process::ExitCode;
+
+use anyhow::Context as _;
+use clap::Args;
+use clap_complete::Shell;
+
+use crate::cli;
+use crate::terminal::output;
+
+/// The arguments of `tidings completions`.
+#[derive(Args, Debug)]
+pub struct CompletionsArgs {
+    /// The shell that runs the script
+    #[arg(value_name = "SHELL")]
+    pub shell: Shell,
+}
+
+pub fn run(args: &CompletionsArgs) -> anyhow::Result<ExitCode> {
+    let mut script = Vec::new();
+    clap_complete::generate(args.shell, &mut cli::command(), "tidings", &mut script);
+    output::print(&String::from_utf8_lossy(&script)).context("cannot write to standard output")?;
+    Ok(ExitCode::SUCCESS)
+}

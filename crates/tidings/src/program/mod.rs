@@ -1,0 +1,5 @@
+//! The verbs that describe this program.
+
+pub mod completions;
+pub mod man;
+pub mod version;
