@@ -1,6 +1,9 @@
 //! `tidings`: one ordered, durable, replayable timeline of everything that happens in a cluster.
 //!
-//! Each verb has its own file. `agent` and `config check` start or check an agent. Most other verbs are clients of an
+//! The folders follow the groups of the help, and each verb has its own file or folder. `terminal`, `options`,
+//! `process` and `failure` contain what several verbs share.
+//!
+//! `agent` and `config check` start or check an agent. Most other verbs are clients of an
 //! agent's HTTP API; the verbs in `serf` use its Serf RPC, and `emit` its Unix socket. `rebuild`, `tls`, `verify`,
 //! `server recover` and `snapshot inspect` can work on files alone. If started as `serf` or `gluster-eventsapi`, the program behaves like
 //! the original command of that name.
@@ -21,16 +24,15 @@ mod sinks;
 mod terminal;
 
 use std::ffi::OsString;
-use std::future::Future;
 use std::process::ExitCode;
 
 use crate::access::{app, issuer, policy, tls, token};
 use crate::agents::{agent, config_check, rebuild, server, snapshot, status, verify};
 use crate::cli::{Cli, ConfigVerb, Verb};
 use crate::events::{catalog, count, diff, emit, history, publish, reporters, state, stream, top};
+use crate::process::runtime::block_on;
 use crate::program::{completions, man, version};
 use crate::sinks::{counter, deliveries, listen, webhook};
-use anyhow::Context as _;
 
 fn main() -> ExitCode {
     #[cfg(target_os = "linux")]
@@ -89,7 +91,7 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         Verb::Verify(args) if args.head || args.against.is_some() => {
             block_on(verify::history::run(args, || connection.client()))
         }
-        Verb::Verify(args) => verify::run(&args),
+        Verb::Verify(args) => verify::directory::run(&args),
         Verb::Rebuild(args) => rebuild::run(&args),
         Verb::Pool(mut verb) => {
             verb.read_inputs()?;
@@ -105,20 +107,8 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         Verb::Catalog(args) => block_on(catalog::run(args, connection.client()?)),
         Verb::Reporters(args) => block_on(reporters::run(args, connection.client()?)),
         Verb::Tls(verb) => tls::run(verb),
-        Verb::Completions(args) => completions::run(&args),
-        Verb::Man(args) => man::run(&args),
+        Verb::Completions(args) => completions::run(&args, cli::command()),
+        Verb::Man(args) => man::run(&args, cli::command()),
         Verb::Version(output) => version::run(output),
     }
-}
-
-/// Runs a verb that is a client: one thread is enough for a request or a stream.
-fn block_on(verb: impl Future<Output = anyhow::Result<ExitCode>>) -> anyhow::Result<ExitCode> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .context("cannot start the runtime")?;
-    let result = runtime.block_on(verb);
-    // Do not wait for background tasks: their results are no longer needed.
-    runtime.shutdown_background();
-    result
 }

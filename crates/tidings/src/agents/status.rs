@@ -8,7 +8,9 @@ use clap::Args;
 use serde_json::{Value, json};
 use tidings_client::{Client, Health, Server};
 
-use crate::terminal::output::{self, Format, OutputArgs, Style, TerminalStyle, format_number};
+use crate::terminal::output::{
+    self, Format, OutputArgs, Style, TerminalStyle, format_bytes, format_number,
+};
 use crate::terminal::printable::printable;
 
 /// The arguments of `tidings status`.
@@ -260,21 +262,6 @@ fn label(name: &str) -> String {
         });
     }
     text
-}
-
-/// A number of bytes in binary units.
-pub fn format_bytes(bytes: u64) -> String {
-    const UNITS: [&str; 6] = ["KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
-    if bytes < 1024 {
-        return format!("{bytes} B");
-    }
-    let mut amount = bytes as f64 / 1024.0;
-    let mut unit = 0;
-    while amount >= 1024.0 && unit + 1 < UNITS.len() {
-        amount /= 1024.0;
-        unit += 1;
-    }
-    format!("{amount:.1} {}", UNITS[unit])
 }
 
 #[cfg(test)]

@@ -22,9 +22,6 @@ use crate::terminal::printable::printable;
 /// After this time without an agent, a notice says so.
 const NOTICE_DELAY: Duration = Duration::from_millis(300);
 
-/// What to do if no agent uses the socket.
-pub const SOCKET_HINT: &str = "is an agent running here? `tidings status` shows its socket: set TIDINGS_SOCKET to that path, or start an agent with `tidings agent --dev`";
-
 /// The arguments of `tidings emit`.
 #[derive(Args, Debug)]
 pub struct EmitArgs {

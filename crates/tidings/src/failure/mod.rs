@@ -11,9 +11,8 @@ use std::process::ExitCode;
 use thiserror::Error;
 use tidings_client::{ClientError, DEFAULT_ADDRESS, EmitError, TlsFailure};
 
-use crate::events::emit::SOCKET_HINT;
-use crate::failure::agent_message::{about_filter, with_commands};
 use crate::terminal::printable::printable;
+use agent_message::{about_filter, with_commands};
 
 /// Exit code of a failed command.
 pub const EXIT_FAILURE: u8 = 1;
@@ -22,6 +21,9 @@ const EXIT_USAGE: u8 = 2;
 
 /// The hint if a server responds, but not like an agent.
 const NOT_AN_AGENT: &str = "is this a tidings agent? --addr URL selects another one";
+
+/// What to do if no agent uses the socket.
+const SOCKET_HINT: &str = "is an agent running here? `tidings status` shows its socket: set TIDINGS_SOCKET to that path, or start an agent with `tidings agent --dev`";
 
 /// How an agent starts its error for an event that is too long for the real Serf agents in its pool.
 const TOO_LONG_FOR_SERF: &[u8] = b"user event exceeds configured limit";

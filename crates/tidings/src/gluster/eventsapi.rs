@@ -9,6 +9,7 @@ use tidings_client::Client;
 
 use crate::failure;
 use crate::gluster::verb::{self, GlusterVerb};
+use crate::process::runtime::block_on;
 
 const NAME: &str = "gluster-eventsapi";
 
@@ -41,7 +42,7 @@ pub fn run_as_eventsapi(args: Vec<OsString>) -> ExitCode {
     let done = match Eventsapi::parse_from(args).verb {
         Some(verb) => Client::from_env()
             .map_err(anyhow::Error::from)
-            .and_then(|client| crate::block_on(verb::run(verb, client))),
+            .and_then(|client| block_on(verb::run(verb, client))),
         // GlusterFS's command also succeeds without a verb.
         None => Eventsapi::command()
             .print_help()

@@ -6,6 +6,7 @@
 
 mod eventsapi;
 mod node;
+mod outcome;
 mod report;
 mod settings;
 mod verb;

@@ -7,8 +7,8 @@ use tidings_client::Client;
 use tidings_gluster::{EventPattern, LogLevel, RateLimit, Settings, SettingsChange, Tag};
 
 use crate::gluster::node::health;
+use crate::gluster::outcome::{Failure, JsonArgs};
 use crate::gluster::report::{json_envelope, settings_table};
-use crate::gluster::verb::{Failure, JsonArgs};
 use crate::terminal::printable::printable;
 
 const LOG_LEVEL: &str = "log-level";

@@ -6,17 +6,16 @@ use anyhow::{Context as _, anyhow};
 use clap::{Args, Subcommand};
 use futures_util::future::join_all;
 use serde_json::{Map, Value, json};
-use thiserror::Error;
 use tidings_client::{Client, ClientError};
 use tidings_delivery::Webhook;
 
-use crate::failure::EXIT_FAILURE;
 use crate::gluster::node::{Node, check_sync};
+use crate::gluster::outcome::{Failure, JsonArgs};
 use crate::gluster::report::{Check, NodeStatus, json_envelope, status_json, status_text};
 use crate::gluster::settings::{
     self, GetArgs, LimitArgs, ListenerAction, PatternArgs, ResetArgs, SetArgs, TagArgs,
 };
-use crate::terminal::output::{self, Format};
+use crate::terminal::output;
 
 /// How many names to try for a new webhook.
 const NAMES_MAX: u32 = 10;
@@ -115,22 +114,6 @@ A pattern without a tag removes the tags of its events.")]
 }
 
 #[derive(Args, Debug)]
-pub struct JsonArgs {
-    /// Same as --output json
-    #[arg(long, conflicts_with = "output")]
-    json: bool,
-    /// Output format
-    #[arg(long, value_enum, default_value_t, value_name = "FORMAT")]
-    output: Format,
-}
-
-impl JsonArgs {
-    pub fn is_json(&self) -> bool {
-        self.json || self.output == Format::Json
-    }
-}
-
-#[derive(Args, Debug)]
 pub struct UrlArgs {
     /// URL of the webhook, http:// or https://
     #[arg(value_name = "URL")]
@@ -162,24 +145,6 @@ struct CheckResult {
     rows: Vec<NodeStatus>,
     /// The URLs of all webhooks; only `status` prints them.
     urls: Option<Vec<String>>,
-}
-
-/// Errors for which `gluster-eventsapi` has a text and an exit code, and all others.
-#[derive(Debug, Error)]
-pub enum Failure {
-    #[error("Config value not changed. Same config")]
-    SameConfig,
-    #[error("Config value not reset. Already set to default value")]
-    AlreadyDefault,
-    #[error("Invalid Config item")]
-    InvalidConfig,
-    #[error("Webhook already exists")]
-    WebhookExists,
-    // With the mistake of the original, because scripts compare the text.
-    #[error("Webhook does not exists")]
-    UnknownWebhook,
-    #[error("{0:#}")]
-    Other(#[from] anyhow::Error),
 }
 
 pub async fn run(verb: GlusterVerb, client: Client) -> anyhow::Result<ExitCode> {
@@ -409,18 +374,5 @@ impl CheckResult {
             (None, true) => json_envelope(&self.check.json(&self.rows), ""),
             (None, false) => self.check.table(&self.rows),
         }
-    }
-}
-
-impl Failure {
-    /// The exit codes of the original. gluster: eventsapiconf.py
-    fn exit_code(&self) -> ExitCode {
-        ExitCode::from(match self {
-            Failure::SameConfig | Failure::AlreadyDefault => 2,
-            Failure::WebhookExists => 5,
-            Failure::UnknownWebhook => 6,
-            Failure::InvalidConfig => 7,
-            Failure::Other(_) => EXIT_FAILURE,
-        })
     }
 }

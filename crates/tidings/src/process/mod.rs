@@ -5,3 +5,4 @@ pub mod interrupt;
 pub mod orphan_reaper;
 #[cfg(target_os = "linux")]
 pub mod program_memory;
+pub mod runtime;

@@ -3,10 +3,9 @@
 use std::process::ExitCode;
 
 use anyhow::Context as _;
-use clap::Args;
+use clap::{Args, Command};
 use clap_complete::Shell;
 
-use crate::cli;
 use crate::terminal::output;
 
 /// The arguments of `tidings completions`.
@@ -17,9 +16,9 @@ pub struct CompletionsArgs {
     pub shell: Shell,
 }
 
-pub fn run(args: &CompletionsArgs) -> anyhow::Result<ExitCode> {
+pub fn run(args: &CompletionsArgs, mut command: Command) -> anyhow::Result<ExitCode> {
     let mut script = Vec::new();
-    clap_complete::generate(args.shell, &mut cli::command(), "tidings", &mut script);
+    clap_complete::generate(args.shell, &mut command, "tidings", &mut script);
     output::print(&String::from_utf8_lossy(&script)).context("cannot write to standard output")?;
     Ok(ExitCode::SUCCESS)
 }

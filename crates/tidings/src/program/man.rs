@@ -4,9 +4,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::Context as _;
-use clap::Args;
+use clap::{Args, Command};
 
-use crate::cli;
 use crate::terminal::output;
 
 /// The arguments of `tidings man`.
@@ -17,8 +16,7 @@ pub struct ManArgs {
     pub out: Option<PathBuf>,
 }
 
-pub fn run(args: &ManArgs) -> anyhow::Result<ExitCode> {
-    let command = cli::command();
+pub fn run(args: &ManArgs, command: Command) -> anyhow::Result<ExitCode> {
     match &args.out {
         Some(directory) => {
             let failed = || format!("cannot write the manual pages to {}", directory.display());

@@ -8,6 +8,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Command, FromArgMatches as _};
 
 use crate::failure::EXIT_FAILURE;
+use crate::process::runtime::block_on;
 use crate::serf::flags;
 use crate::serf::help;
 use crate::serf::rpc::FailedAction;
@@ -103,7 +104,7 @@ fn run_verb(command: &Command, args: &[OsString]) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    crate::block_on(verb.run()).unwrap_or_else(|error| {
+    block_on(verb.run()).unwrap_or_else(|error| {
         let prefix = if error.is::<FailedAction>() {
             "Error "
         } else {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use thiserror::Error;
 use tidings_event::Index;
 
-use crate::error::tls_failure::TlsFailure;
+use tls_failure::TlsFailure;
 
 /// The configuration is invalid.
 #[derive(Debug, Error)]

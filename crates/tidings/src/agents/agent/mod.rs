@@ -10,8 +10,8 @@ use anyhow::Context as _;
 use futures_util::StreamExt as _;
 use tidings_agent::{Agent, Layers, LoadedConfig, Logging, StopSignals, reloads};
 
-use crate::agents::agent::banner::{self, Protection};
 use crate::terminal::printable::printable;
+use banner::Protection;
 
 /// Run an agent.
 #[derive(Clone, Debug, clap::Args)]

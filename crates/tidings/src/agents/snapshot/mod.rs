@@ -16,11 +16,10 @@ use tidings_raft::{LogCompression, SnapshotInfo, create_cluster_from_snapshot};
 
 use self::encryption::SnapshotSecret;
 use self::file::{SecretRemoval, SnapshotFile, SnapshotWriter, VerifiedSnapshot, progress_bar};
-use crate::agents::status::format_bytes;
 use crate::options::connection::Connection;
 use crate::process::interrupt::Interrupt;
 use crate::terminal::confirmation::confirm;
-use crate::terminal::output::{self, Format, OutputArgs, format_number, pluralize};
+use crate::terminal::output::{self, Format, OutputArgs, format_bytes, format_number, pluralize};
 use crate::terminal::printable::printable;
 
 const WITHOUT_TERMINAL: &str = "a restore changes entries and needs confirmation, but there is no terminal; check the file with `tidings snapshot inspect`, then repeat the command with --yes";

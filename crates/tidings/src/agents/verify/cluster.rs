@@ -21,7 +21,7 @@ use serde_json::json;
 use tidings_client::{Client, ClientError, DigestRequest, Digests};
 use tidings_event::Index;
 
-use crate::agents::verify::VerifyArgs;
+use crate::agents::verify::args::VerifyArgs;
 use crate::terminal::output::{self, Format, format_number};
 use crate::terminal::printable::printable;
 use crate::terminal::table::table;

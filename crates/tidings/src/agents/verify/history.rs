@@ -18,7 +18,7 @@ use tidings_client::{Client, DigestRequest, HistoryHead, HistoryLink, HistoryLin
 use tidings_event::{Index, Timestamp};
 use tidings_raft::{DirectoryLock, HistoryChain, LinesHasher, ReadOnlyTimeline, ReplicaConfig};
 
-use crate::agents::verify::VerifyArgs;
+use crate::agents::verify::args::VerifyArgs;
 use crate::agents::verify::cluster::digests_with_retry;
 use crate::failure::UsageError;
 use crate::terminal::output::{self, Format, format_number};

@@ -16,7 +16,7 @@ use tidings_gluster::{Catalog, EventType, Group, ValueForm, matches_pattern};
 use crate::terminal::output::{self, Format, Style, TerminalStyle};
 use crate::terminal::printable::printable;
 use crate::terminal::table::table;
-use register::CatalogVerb;
+use register::{CatalogVerb, SearchArgs};
 
 /// Describe event types, or register one.
 #[derive(Args, Debug)]
@@ -26,19 +26,6 @@ pub struct CatalogArgs {
     pub verb: Option<CatalogVerb>,
     #[command(flatten)]
     pub search: SearchArgs,
-}
-
-#[derive(Args, Debug)]
-pub struct SearchArgs {
-    /// Text in the type or topic, in any case; with *, a pattern for the whole name
-    #[arg(value_name = "PATTERN")]
-    pub pattern: Option<String>,
-    /// Same as --output json
-    #[arg(long, conflicts_with = "output")]
-    pub json: bool,
-    /// Output format; json has all details
-    #[arg(long, value_enum, default_value_t, value_name = "FORMAT")]
-    pub output: Format,
 }
 
 /// An event type in the catalog.

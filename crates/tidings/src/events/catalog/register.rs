@@ -7,9 +7,8 @@ use clap::{Args, Subcommand};
 use serde_json::{Map, Value, json};
 use tidings_client::Client;
 
-use crate::events::catalog::SearchArgs;
 use crate::events::publish::read_payload;
-use crate::terminal::output::{self, OutputArgs};
+use crate::terminal::output::{self, Format, OutputArgs};
 use crate::terminal::printable::printable;
 
 /// Verbs for the catalog.
@@ -39,6 +38,19 @@ schema and rules.")]
         after_help = "Examples:\n  tidings catalog remove Backup Done"
     )]
     Remove(RemoveArgs),
+}
+
+#[derive(Args, Debug)]
+pub struct SearchArgs {
+    /// Text in the type or topic, in any case; with *, a pattern for the whole name
+    #[arg(value_name = "PATTERN")]
+    pub pattern: Option<String>,
+    /// Same as --output json
+    #[arg(long, conflicts_with = "output")]
+    pub json: bool,
+    /// Output format; json has all details
+    #[arg(long, value_enum, default_value_t, value_name = "FORMAT")]
+    pub output: Format,
 }
 
 #[derive(Args, Debug)]

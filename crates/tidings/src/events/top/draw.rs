@@ -2,18 +2,17 @@
 
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
-use ratatui::style::{Color, Style, Stylize as _};
+use ratatui::style::Stylize as _;
 use ratatui::text::{Line, Span};
 use tidings_client::Severity;
 
 use super::model::{FilterField, Model, View};
+use super::palette::{FAINT, color};
 use super::rates::TopicRate;
 use super::views;
 use crate::terminal::output::format_number;
 use crate::terminal::printable::printable;
 
-/// Colors for topics, readable on light and dark backgrounds. These are numbers in the terminal's palette of 256.
-const COLORS: [u8; 8] = [31, 130, 64, 133, 67, 137, 72, 168];
 /// The rates take at most a quarter of the screen, and show at most this many topics.
 const RATES_PART: u16 = 4;
 const TOPICS_MAX: u16 = 10;
@@ -21,8 +20,6 @@ const TOPICS_MAX: u16 = 10;
 const TOPIC_WIDTH: usize = 22;
 const RATE_WIDTH: usize = 12;
 const TOTAL_WIDTH: usize = 12;
-
-pub const FAINT: Style = Style::new().fg(Color::DarkGray);
 
 /// Draws the whole screen.
 pub fn draw(model: &Model, frame: &mut Frame<'_>) {
@@ -44,15 +41,6 @@ pub fn draw(model: &Model, frame: &mut Frame<'_>) {
     frame.render_widget(tab_line(model), tabs);
     views::draw(model, body, frame);
     frame.render_widget(foot_line(model), foot);
-}
-
-/// The color of a topic, which is always the same.
-pub fn color(topic: &str) -> Color {
-    // FNV-1a.
-    let hash = topic.bytes().fold(0x811c_9dc5_u32, |hash, byte| {
-        (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
-    });
-    Color::Indexed(COLORS[hash as usize % COLORS.len()])
 }
 
 fn headline(model: &Model) -> Line<'_> {

@@ -9,6 +9,7 @@
 mod draw;
 mod events;
 mod model;
+mod palette;
 mod polling;
 mod rates;
 mod screen;

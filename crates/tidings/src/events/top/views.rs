@@ -9,9 +9,9 @@ use ratatui::widgets::{Block, Borders, Cell, Paragraph, Row, Table, TableState, 
 use serde_json::Value;
 use tidings_client::{Entry, Server, Severity};
 
-use super::draw::{FAINT, color};
 use super::events::{self, DisplayedEvent};
 use super::model::{Latest, Model, View};
+use super::palette::{FAINT, color};
 use crate::terminal::local_time::in_zone;
 use crate::terminal::output::format_number;
 use crate::terminal::printable::printable;
