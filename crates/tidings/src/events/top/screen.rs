@@ -74,7 +74,7 @@ mod tests {
     #[test]
     fn panic_restores_the_terminal() {
         let mut command = Command::new(std::env::current_exe().unwrap());
-        let name = "top::screen::tests::panic_while_drawing";
+        let name = "events::top::screen::tests::panic_while_drawing";
         command.args(["--exact", name, "--ignored", "--nocapture"]);
         // Without a backtrace, the message fits on the screen.
         command.env("RUST_BACKTRACE", "0");
