@@ -9,13 +9,13 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tidings_pacing::{Rate, RateLimiter};
 use tidings_raft::Replica;
 use tidings_timeline::{CommandGroup, Outcome};
 use tokio::time::{Instant, sleep};
 
 use crate::attempt_log::{Attempt, AttemptLog};
 use crate::registry::{attempt_log, push_attempt_log, webhook_count, webhook_version};
-use crate::throttle::Throttle;
 
 /// How often attempts are recorded.
 const RECORD_INTERVAL: Duration = Duration::from_secs(1);
@@ -29,9 +29,9 @@ const LOG_BYTES_MIN: usize = 1 << 10;
 /// at least one of both kinds.
 const UNRECORDED_ATTEMPTS_MAX: usize = 50_000;
 /// Bytes per second that are written for one webhook, on average.
-const WEBHOOK_BYTES_PER_SECOND: f64 = 2_048.0;
+const WEBHOOK_RATE: Rate = Rate::per_second(2_048.0);
 /// Bytes per second that this server writes for all webhooks, on average.
-const SERVER_BYTES_PER_SECOND: f64 = (128 << 10) as f64;
+const SERVER_RATE: Rate = Rate::per_second((128 << 10) as f64);
 
 /// Collects the attempts of this server, and records them.
 #[derive(Debug)]
@@ -43,7 +43,7 @@ pub(crate) struct AttemptWriter {
 struct State {
     /// Attempts that are not recorded yet, by webhook.
     webhooks: BTreeMap<String, UnrecordedAttempts>,
-    throttle: Throttle,
+    limiter: RateLimiter,
     /// The webhook after which the next round begins, so that all have their turn.
     last_written: String,
 }
@@ -51,7 +51,7 @@ struct State {
 #[derive(Debug)]
 struct UnrecordedAttempts {
     log: AttemptLog,
-    throttle: Throttle,
+    limiter: RateLimiter,
 }
 
 impl AttemptWriter {
@@ -59,7 +59,7 @@ impl AttemptWriter {
         AttemptWriter {
             state: Mutex::new(State {
                 webhooks: BTreeMap::new(),
-                throttle: Throttle::new(SERVER_BYTES_PER_SECOND, Instant::now()),
+                limiter: RateLimiter::default(),
                 last_written: String::new(),
             }),
         }
@@ -71,7 +71,7 @@ impl AttemptWriter {
         if !state.webhooks.contains_key(webhook) {
             let unrecorded = UnrecordedAttempts {
                 log: AttemptLog::default(),
-                throttle: Throttle::new(WEBHOOK_BYTES_PER_SECOND, Instant::now()),
+                limiter: RateLimiter::default(),
             };
             state.webhooks.insert(webhook.to_owned(), unrecorded);
         }
@@ -131,7 +131,7 @@ impl AttemptWriter {
     fn forget_idle(&self) {
         let now = Instant::now();
         self.state.lock().webhooks.retain(|_, unrecorded| {
-            !unrecorded.log.is_empty() || !unrecorded.throttle.delay(now).is_zero()
+            !unrecorded.log.is_empty() || !unrecorded.limiter.wait(WEBHOOK_RATE, now).is_zero()
         });
     }
 
@@ -140,11 +140,11 @@ impl AttemptWriter {
         let mut state = self.state.lock();
         let state = &mut *state;
         let now = Instant::now();
-        if !state.throttle.delay(now).is_zero() {
+        if !state.limiter.wait(SERVER_RATE, now).is_zero() {
             return None;
         }
         let mut is_due = |(name, unrecorded): (&String, &mut UnrecordedAttempts)| {
-            let may_write = is_last || unrecorded.throttle.delay(now).is_zero();
+            let may_write = is_last || unrecorded.limiter.wait(WEBHOOK_RATE, now).is_zero();
             let is_due = may_write && !unrecorded.log.is_empty();
             is_due.then(|| (name.clone(), std::mem::take(&mut unrecorded.log)))
         };
@@ -167,9 +167,10 @@ impl AttemptWriter {
     /// Counts the bytes that are written for a webhook.
     fn consume(&self, webhook: &str, bytes: usize) {
         let mut state = self.state.lock();
-        state.throttle.consume(bytes);
+        let now = Instant::now();
+        state.limiter.record(bytes, SERVER_RATE, now);
         if let Some(unrecorded) = state.webhooks.get_mut(webhook) {
-            unrecorded.throttle.consume(bytes);
+            unrecorded.limiter.record(bytes, WEBHOOK_RATE, now);
         }
     }
 

@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tidings_pacing::Backoff;
 use tokio::time::Instant;
 
 /// Consecutive requests without a response that open the breaker.
@@ -93,8 +94,8 @@ impl Breakers {
         let unresponsive = self.unresponsive.entry(host.to_owned()).or_insert(new);
         unresponsive.failures = unresponsive.failures.saturating_add(1);
         unresponsive.is_probing = false;
-        let doublings = unresponsive.failures.saturating_sub(FAILURES_MAX).min(16);
-        unresponsive.next_probe = now + OPEN_MIN.saturating_mul(1 << doublings).min(OPEN_MAX);
+        let probes = unresponsive.failures.saturating_sub(FAILURES_MAX);
+        unresponsive.next_probe = now + Backoff::new(OPEN_MIN, OPEN_MAX).delay(probes);
     }
 
     pub fn state(&self, host: &str) -> BreakerState {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tidings_access::{Owner, Ownership, access_records};
 use tidings_event::{CurrentRules, Rules, Timestamp};
+use tidings_pacing::{Rate, RateLimiter};
 use tidings_platform::{DedicatedRuntime, Instant};
 use tidings_raft::Replica;
 use tidings_timeline::{CommandGroup, RecordChange, RecordKind, StateView};
@@ -31,7 +32,6 @@ use crate::server_assignment::{
     ACTIVE_SERVERS_RECORD, ActiveServers, LEADER_SILENCE_MAX, SendLease, ServerMonitor,
 };
 use crate::sinks::{Sinks, addresses};
-use crate::throttle::Throttle;
 use crate::webhook::Webhook;
 use crate::webhook_test::{WebhookTest, WebhookTestResult};
 
@@ -521,7 +521,8 @@ impl Supervisor {
             sink: self.sinks.open(webhook),
             host: (!addresses.is_empty()).then(|| addresses.join(",")),
             breakers: Arc::clone(&self.breakers),
-            throttle: Throttle::new(rate, tokio::time::Instant::now()),
+            rate: Rate::per_second(rate),
+            limiter: RateLimiter::default(),
             lease: Arc::clone(&self.lease),
             batch_wait: Duration::from_millis(webhook.pace.batch_wait_ms),
             replica: self.replica.clone(),

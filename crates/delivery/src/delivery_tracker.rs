@@ -23,6 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidings_event::{Index, Timestamp};
+use tidings_pacing::{Backoff, with_jitter};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::event_position::EventPosition;
@@ -377,10 +378,9 @@ impl DeliveryTracker {
 
     /// Exponential backoff with jitter: 50 to 100 % of the full delay.
     fn backoff(&self, attempts: u32) -> Duration {
-        let doublings = attempts.saturating_sub(1).min(16);
-        let full = RETRY_MIN.saturating_mul(1 << doublings).min(RETRY_MAX);
-        let jitter = xxh3_64_with_seed(&attempts.to_le_bytes(), self.jitter_seed) % 1_000;
-        full / 2 + (full / 2).mul_f64(jitter as f64 / 1_000.0)
+        let full = Backoff::new(RETRY_MIN, RETRY_MAX).delay(attempts.saturating_sub(1));
+        let random = xxh3_64_with_seed(&attempts.to_le_bytes(), self.jitter_seed);
+        with_jitter(full, 0.5, random)
     }
 }
 

@@ -3,6 +3,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tidings_event::{Index, Timestamp};
+use tidings_pacing::{Rate, RateLimiter};
 use tidings_raft::Replica;
 use tidings_timeline::{CommandGroup, Outcome};
 use tokio::time::{Instant, sleep};
@@ -23,7 +24,6 @@ use crate::registry::{
 use crate::send_report::{SendOutcome, SendReport};
 use crate::server_assignment::SendLease;
 use crate::sinks::Sink;
-use crate::throttle::Throttle;
 
 /// Limit of the event bytes that wait to be sent. A single event may exceed it.
 const PENDING_BYTES_MAX: usize = 4 << 20;
@@ -38,7 +38,9 @@ pub(crate) struct Dispatcher {
     /// Host whose circuit breaker applies; `None` for sinks without a host.
     pub(crate) host: Option<String>,
     pub(crate) breakers: Arc<Mutex<Breakers>>,
-    pub(crate) throttle: Throttle,
+    /// Limit of the events of this lane.
+    pub(crate) rate: Rate,
+    pub(crate) limiter: RateLimiter,
     pub(crate) lease: Arc<SendLease>,
     /// How long an event may wait for others to fill a batch.
     pub(crate) batch_wait: Duration,
@@ -175,7 +177,7 @@ impl Dispatcher {
         self.lane_progress.wait_for_capacity().await;
         self.lease.wait_until_valid().await;
         loop {
-            match self.throttle.delay(Instant::now()) {
+            match self.limiter.wait(self.rate, Instant::now()) {
                 Duration::ZERO => break,
                 delay => sleep(delay).await,
             }
@@ -208,7 +210,8 @@ impl Dispatcher {
             one.ms = u64::try_from(begin.elapsed().as_millis()).unwrap_or(u64::MAX);
         }
         self.update_breaker(&report);
-        self.throttle.consume(report.accepted.max(1));
+        self.limiter
+            .record(report.accepted.max(1), self.rate, begin);
         self.pending.failed_batch = (report.accepted == 0).then_some(count);
         let result = match report.outcome {
             SendOutcome::Discarded {

@@ -48,7 +48,6 @@ mod send_report;
 mod server_assignment;
 mod signing;
 mod sinks;
-mod throttle;
 mod tls;
 mod unprocessable_run;
 mod webhook;

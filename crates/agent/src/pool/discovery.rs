@@ -15,13 +15,14 @@ use std::time::Duration;
 use tidings_gossip::Name;
 use tidings_gossip::serf::SerfMember;
 use tidings_gossip::wire::serf::MemberStatus;
+use tidings_pacing::Backoff;
 use tidings_recorder::Member;
 use tidings_serf_node::{Pool, PoolStopped};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
 use crate::pool::tags::{self, own_tags};
-use crate::roles::join_report::{JoinReport, RETRY_DELAY, RETRY_DELAY_MAX};
+use crate::roles::join_report::{BACKOFF, JoinReport, RETRY_DELAY};
 use crate::roles::known_servers::{KnownServers, PoolServer, has_gossip_port};
 use crate::roles::{AdvertisedAddresses, Role};
 
@@ -48,7 +49,7 @@ pub(super) struct DiscoveryConfig {
 #[derive(Clone, Copy, Debug)]
 struct RetryTimer {
     next: Instant,
-    delay: Duration,
+    backoff: Backoff,
 }
 
 /// Keeps the agent in its pool, and [`KnownServers`] up to date.
@@ -73,7 +74,7 @@ impl RetryTimer {
     fn new(first: Duration) -> RetryTimer {
         RetryTimer {
             next: Instant::now() + first,
-            delay: RETRY_DELAY,
+            backoff: BACKOFF,
         }
     }
 
@@ -82,8 +83,7 @@ impl RetryTimer {
     }
 
     fn back_off(&mut self) {
-        self.next = Instant::now() + self.delay;
-        self.delay = (self.delay * 2).min(RETRY_DELAY_MAX);
+        self.next = Instant::now() + self.backoff.next_delay();
     }
 }
 

@@ -8,14 +8,15 @@ use futures_util::future::join_all;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tidings_api::{Metric, StatusSource};
+use tidings_pacing::Backoff;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
 use crate::roles::Role;
 
-/// First and longest pause between two attempts to join an address.
+/// Pauses between attempts to join an address.
 pub(crate) const RETRY_DELAY: Duration = Duration::from_secs(1);
-pub(crate) const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
+pub(crate) const BACKOFF: Backoff = Backoff::new(RETRY_DELAY, Duration::from_secs(30));
 
 /// The addresses that could not be joined yet, each with the reason.
 #[derive(Debug, Default)]
@@ -71,11 +72,10 @@ pub(crate) async fn check_servers(role: Role, addresses: Vec<String>, report: Ar
     let check = |address: String| {
         let (role, report) = (&role, &report);
         async move {
-            let mut delay = RETRY_DELAY;
+            let mut backoff = BACKOFF;
             while let Err(reason) = role.check_server(&address).await {
                 report.record_failure(&address, reason);
-                sleep(delay).await;
-                delay = (delay * 2).min(RETRY_DELAY_MAX);
+                sleep(backoff.next_delay()).await;
             }
             report.remove(&address);
             info!(address, "found a server");

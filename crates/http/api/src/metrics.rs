@@ -1,11 +1,8 @@
-use std::fmt::{Display, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use http::{HeaderMap, header};
-
-use crate::backend::status_source::MetricFamily;
+use tidings_prometheus::Exposition;
 
 /// Upper bounds of the publish latency's buckets, in microseconds: from one commit on a fast disk to the
 /// longest time that clients wait.
@@ -66,6 +63,15 @@ impl Latency {
         }
         self.count.fetch_add(1, Ordering::Relaxed);
         self.sum_us.fetch_add(us, Ordering::Relaxed);
+    }
+
+    fn render(&self, name: &str, help: &str, text: &mut Exposition) {
+        let seconds = |us: u64| us as f64 / 1e6;
+        let load = |number: &AtomicU64| number.load(Ordering::Relaxed);
+        let bounds = LATENCY_BOUNDS_US.into_iter().map(seconds);
+        let buckets: Vec<_> = bounds.zip(self.buckets.iter().map(load)).collect();
+        let (count, sum) = (load(&self.count), seconds(load(&self.sum_us)));
+        text.histogram(name, help, &buckets, count, sum);
     }
 }
 
@@ -290,196 +296,17 @@ impl Metrics {
             "Bytes of request bodies in memory.",
             self.buffered_bytes.get(),
         );
-        text.latency(
+        self.publish_latency.render(
             "tidings_publish_seconds",
             "Time from receiving a request or a group of lines to its result.",
-            &self.publish_latency,
+            text,
         );
-    }
-}
-
-/// The text formats of metrics.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum MetricsFormat {
-    /// Prometheus's own format, version 0.0.4.
-    #[default]
-    Prometheus,
-    /// Version 1.0.0 of the standard. Prometheus requests it by default.
-    OpenMetrics,
-}
-
-/// Metrics as text.
-#[derive(Debug, Default)]
-pub(crate) struct Exposition {
-    format: MetricsFormat,
-    text: String,
-}
-
-/// Formats a label and escapes its value.
-pub(crate) fn label(name: &str, value: &str) -> String {
-    let value = value.replace('\\', "\\\\");
-    let value = value.replace('"', "\\\"").replace('\n', "\\n");
-    format!("{name}=\"{value}\"")
-}
-
-impl MetricsFormat {
-    /// The format that the client prefers.
-    pub(crate) fn accepted(headers: &HeaderMap) -> MetricsFormat {
-        let accepted = headers.get_all(header::ACCEPT).iter();
-        let mut accepted = accepted.filter_map(|value| value.to_str().ok());
-        match accepted.any(|kinds| kinds.contains("application/openmetrics-text")) {
-            true => MetricsFormat::OpenMetrics,
-            false => MetricsFormat::Prometheus,
-        }
-    }
-
-    pub(crate) fn content_type(self) -> &'static str {
-        match self {
-            MetricsFormat::Prometheus => "text/plain; version=0.0.4; charset=utf-8",
-            MetricsFormat::OpenMetrics => {
-                "application/openmetrics-text; version=1.0.0; charset=utf-8"
-            }
-        }
-    }
-}
-
-impl Exposition {
-    pub(crate) fn new(format: MetricsFormat) -> Exposition {
-        Exposition {
-            format,
-            text: String::new(),
-        }
-    }
-
-    pub(crate) fn counter(&mut self, name: &str, help: &str, value: u64) {
-        self.family(name, "counter", help, &[("", value)]);
-    }
-
-    pub(crate) fn gauge(&mut self, name: &str, help: &str, value: u64) {
-        self.family(name, "gauge", help, &[("", value)]);
-    }
-
-    /// Appends a metric with a value for each label; nothing if there are none. By Prometheus's conventions, a counter
-    /// is one whose name ends in `_total`.
-    pub(crate) fn labelled<V: Display + Copy>(
-        &mut self,
-        name: &str,
-        help: &str,
-        values: &[(String, V)],
-    ) {
-        let kind = match name.ends_with("_total") {
-            true => "counter",
-            false => "gauge",
-        };
-        if !values.is_empty() {
-            let values: Vec<(&str, V)> = values
-                .iter()
-                .map(|(labels, value)| (labels.as_str(), *value))
-                .collect();
-            self.family(name, kind, help, &values);
-        }
-    }
-
-    /// Appends `{name}_seconds`, and the same in milliseconds under the name that earlier versions have.
-    pub(crate) fn durations(&mut self, name: &str, help: &str, values: &[(String, Duration)]) {
-        let values = values.iter().map(|(labels, value)| (labels.clone(), value));
-        let seconds: Vec<(String, f64)> = values
-            .clone()
-            .map(|(labels, value)| (labels, value.as_secs_f64()))
-            .collect();
-        let millis: Vec<(String, u128)> = values
-            .map(|(labels, value)| (labels, value.as_millis()))
-            .collect();
-        self.labelled(&format!("{name}_seconds"), help, &seconds);
-        self.labelled(&format!("{name}_milliseconds"), help, &millis);
-    }
-
-    /// Appends a metric with a value for each named object.
-    pub(crate) fn metric_family(&mut self, family: &MetricFamily) {
-        let kind = if family.is_counter {
-            "counter"
-        } else {
-            "gauge"
-        };
-        let labels = family.values.iter().map(|(name, _)| match name.as_str() {
-            "" => String::new(),
-            name => label(family.label, name),
-        });
-        let labels: Vec<String> = labels.collect();
-        let numbers = family.values.iter().map(|(_, number)| *number);
-        let values: Vec<(&str, u64)> = labels.iter().map(String::as_str).zip(numbers).collect();
-        self.family(family.name, kind, family.help, &values);
-    }
-
-    fn head(&mut self, name: &str, kind: &str, help: &str) {
-        // In OpenMetrics, the suffix belongs to the sample, not to the name of a counter.
-        let name = match (self.format, kind) {
-            (MetricsFormat::OpenMetrics, "counter") => name.strip_suffix("_total").unwrap_or(name),
-            _ => name,
-        };
-        // Writing to a String cannot fail.
-        let _ = writeln!(self.text, "# HELP {name} {help}\n# TYPE {name} {kind}");
-    }
-
-    fn family<V: Display>(&mut self, name: &str, kind: &str, help: &str, values: &[(&str, V)]) {
-        self.head(name, kind, help);
-        for (labels, value) in values {
-            let _ = if labels.is_empty() {
-                writeln!(self.text, "{name} {value}")
-            } else {
-                writeln!(self.text, "{name}{{{labels}}} {value}")
-            };
-        }
-    }
-
-    fn latency(&mut self, name: &str, help: &str, latency: &Latency) {
-        self.head(name, "histogram", help);
-        let mut below = 0;
-        for (bound, bucket) in LATENCY_BOUNDS_US.iter().zip(&latency.buckets) {
-            below += bucket.load(Ordering::Relaxed);
-            let seconds = *bound as f64 / 1e6;
-            let _ = writeln!(self.text, "{name}_bucket{{le=\"{seconds}\"}} {below}");
-        }
-        let count = latency.count.load(Ordering::Relaxed);
-        let sum = latency.sum_us.load(Ordering::Relaxed) as f64 / 1e6;
-        let _ = writeln!(self.text, "{name}_bucket{{le=\"+Inf\"}} {count}");
-        let _ = writeln!(self.text, "{name}_sum {sum}\n{name}_count {count}");
-    }
-
-    pub(crate) fn into_text(mut self) -> String {
-        if self.format == MetricsFormat::OpenMetrics {
-            self.text.push_str("# EOF\n");
-        }
-        self.text
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn label_values_are_escaped() {
-        assert_eq!(label("server", "n1"), r#"server="n1""#);
-        assert_eq!(label("server", "a\"b\\c\nd"), r#"server="a\"b\\c\nd""#);
-    }
-
-    #[test]
-    fn durations_are_in_seconds_and_milliseconds() {
-        let mut text = Exposition::default();
-        text.durations("x", "Age.", &[(String::new(), Duration::from_millis(1500))]);
-        let text = text.into_text();
-        assert!(text.contains("\nx_seconds 1.5\n"), "{text}");
-        assert!(text.ends_with("\nx_milliseconds 1500\n"), "{text}");
-    }
-
-    #[test]
-    fn openmetrics_names_counters_without_suffix_and_ends_with_eof() {
-        let mut text = Exposition::new(MetricsFormat::OpenMetrics);
-        text.counter("x_total", "Count.", 3);
-        let expected = "# HELP x Count.\n# TYPE x counter\nx_total 3\n# EOF\n";
-        assert_eq!(text.into_text(), expected);
-    }
 
     #[test]
     fn histogram_is_cumulative_and_ends_with_inf() {

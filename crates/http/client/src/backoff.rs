@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tidings_pacing::with_jitter;
 use ulid::Ulid;
 
 /// Exponential backoff with a maximum and jitter.
@@ -9,48 +10,33 @@ use ulid::Ulid;
 /// The n-th delay is random, between half of `first × 2ⁿ` and all of it, and at most `max`. So retries keep a minimum
 /// distance, and clients that lost the same server do not reconnect at the same moment.
 #[derive(Clone, Debug)]
-pub struct Backoff {
-    first: Duration,
-    max: Duration,
-    tries: u32,
-}
-
-/// Doublings after which the delay has reached any maximum.
-const DOUBLINGS_MAX: u32 = 24;
+pub struct Backoff(tidings_pacing::Backoff);
 
 impl Backoff {
     /// Starts with a delay of at most `first`. No delay exceeds `max`.
     pub fn new(first: Duration, max: Duration) -> Self {
-        Self {
-            first,
-            max,
-            tries: 0,
-        }
+        Self(tidings_pacing::Backoff::new(first, max))
     }
 
     /// Returns the next delay.
     pub fn next_delay(&mut self) -> Duration {
-        let factor = 1u32 << self.tries.min(DOUBLINGS_MAX);
-        self.tries = self.tries.saturating_add(1);
-        let full = self.first.saturating_mul(factor).min(self.max);
-        full / 2 + (full / 2).mul_f64(fraction())
+        with_jitter(self.0.next_delay(), 0.5, random())
     }
 
     /// Starts again with the first delay, after a success.
     pub fn reset(&mut self) {
-        self.tries = 0;
+        self.0.reset();
     }
 }
 
 /// A random delay up to `most`, so that clients that lost the same server do not reconnect at the same moment.
 pub(crate) fn random_up_to(most: Duration) -> Duration {
-    most.mul_f64(fraction())
+    with_jitter(most, 1.0, random())
 }
 
-/// A random number in 0..1. ULIDs, which this crate needs anyway, have 80 random bits.
-fn fraction() -> f64 {
-    let bits = (Ulid::generate().random() as u64) >> 11;
-    bits as f64 / (1u64 << 53) as f64
+/// ULIDs, which this crate needs anyway, have 80 random bits.
+fn random() -> u64 {
+    Ulid::generate().random() as u64
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 use std::time::Duration;
 
+use tidings_pacing::Backoff;
 use tokio::time::sleep;
 
 /// First and longest delay.
@@ -8,23 +9,22 @@ const MAX: Duration = Duration::from_secs(10);
 
 /// The delay before a failed request is sent again. It doubles with each failure.
 #[derive(Debug)]
-pub struct RetryDelay(Duration);
+pub struct RetryDelay(Backoff);
 
 impl Default for RetryDelay {
     fn default() -> RetryDelay {
-        RetryDelay(FIRST)
+        RetryDelay(Backoff::new(FIRST, MAX))
     }
 }
 
 impl RetryDelay {
     /// Waits after a failure.
     pub async fn wait(&mut self) {
-        sleep(self.0).await;
-        self.0 = (self.0 * 2).min(MAX);
+        sleep(self.0.next_delay()).await;
     }
 
     /// Starts again with the first delay, after a success.
     pub fn reset(&mut self) {
-        self.0 = FIRST;
+        self.0.reset();
     }
 }

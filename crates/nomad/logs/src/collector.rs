@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use serde::Deserialize;
 use tidings_error_chain::error_chain;
 use tidings_nomad_client::{Allocation, Client, ClientStatus, Config as NomadConfig, Query};
+use tidings_pacing::Backoff;
 use tidings_rare_warning::warn_rarely;
 use tidings_vector_config::{
     CollectionRules, Files, Generator, NodeInfo, OptionalField, ReadProgress, Task, Time, Tracker,
@@ -446,13 +447,12 @@ impl Collector {
     }
 
     async fn wait_for_node(&mut self) {
-        let mut delay = Duration::from_millis(250);
+        let mut backoff = Backoff::new(Duration::from_millis(250), CHECK_INTERVAL);
         while let Err(error) = self.find_node().await {
             let error = error_chain(&error);
             warn_rarely!(error, error, "cannot reach Nomad; retrying");
             self.status.lock().record_nomad_error(error, now().0);
-            sleep(delay).await;
-            delay = (delay * 2).min(CHECK_INTERVAL);
+            sleep(backoff.next_delay()).await;
         }
         info!(
             node = self.node.id,

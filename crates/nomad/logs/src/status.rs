@@ -1,8 +1,8 @@
-use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use tidings_prometheus::Exposition;
 
 use crate::Error;
 use crate::data_lock::DataLock;
@@ -216,124 +216,100 @@ impl CollectorStatus {
 
     /// The metrics in the text format of Prometheus.
     pub fn metrics(&self, now_ms: u64) -> String {
-        let mut text = String::new();
-        let mut metric = |name: &str, kind: &str, help: &str, value: f64| {
-            let _ = writeln!(
-                text,
-                "# HELP tidings_logs_{name} {help}\n# TYPE tidings_logs_{name} {kind}\ntidings_logs_{name} {value}"
-            );
-        };
+        let mut text = Exposition::default();
         let listed = now_ms.saturating_sub(self.listed_at) as f64 / 1000.0;
-        metric(
-            "healthy",
-            "gauge",
+        text.gauge(
+            "tidings_logs_healthy",
             "Whether the collector is healthy.",
-            f64::from(u8::from(self.problem(now_ms).is_none())),
+            u8::from(self.problem(now_ms).is_none()),
         );
-        metric(
-            "events_flow",
-            "gauge",
+        text.gauge(
+            "tidings_logs_events_flow",
             "Whether an event stream is open.",
-            f64::from(u8::from(self.is_streaming)),
+            u8::from(self.is_streaming),
         );
-        metric(
-            "listed_seconds_ago",
-            "gauge",
+        text.gauge(
+            "tidings_logs_listed_seconds_ago",
             "Time since the latest list of allocations.",
             listed,
         );
-        metric(
-            "allocations",
-            "gauge",
+        text.gauge(
+            "tidings_logs_allocations",
             "Tracked allocations.",
-            self.allocations as f64,
+            self.allocations,
         );
-        metric(
-            "tasks_collected",
-            "gauge",
+        text.gauge(
+            "tidings_logs_tasks_collected",
             "Tasks whose logs are collected.",
-            self.collected as f64,
+            self.collected,
         );
-        metric(
-            "generations_total",
-            "counter",
+        text.counter(
+            "tidings_logs_generations_total",
             "Written configurations.",
-            self.generations as f64,
+            self.generations,
         );
-        metric(
-            "last_change_seconds",
-            "gauge",
+        text.gauge(
+            "tidings_logs_last_change_seconds",
             "Time from the latest change to the written configuration.",
             self.last_change_ms as f64 / 1000.0,
         );
-        metric(
-            "nomad_errors_total",
-            "counter",
+        text.counter(
+            "tidings_logs_nomad_errors_total",
             "Failed requests to Nomad.",
-            self.nomad_errors as f64,
+            self.nomad_errors,
         );
-        metric(
-            "files_held",
-            "gauge",
+        text.gauge(
+            "tidings_logs_files_held",
             "Log files that are kept open so that their inodes are not reused.",
-            self.files_held as f64,
+            self.files_held,
         );
-        metric(
-            "unread_sources",
-            "gauge",
+        text.gauge(
+            "tidings_logs_unread_sources",
             "Sources in the configuration that Vector has not created for a minute.",
-            self.unread_sources as f64,
+            self.unread_sources,
         );
         if let Some(direct) = &self.direct {
-            metric(
-                "shipped_lines_total",
-                "counter",
+            text.counter(
+                "tidings_logs_shipped_lines_total",
                 "Lines that the target accepted.",
-                direct.lines as f64,
+                direct.lines,
             );
-            metric(
-                "shipped_bytes_total",
-                "counter",
+            text.counter(
+                "tidings_logs_shipped_bytes_total",
                 "Size of the shipped lines.",
-                direct.bytes as f64,
+                direct.bytes,
             );
-            metric(
-                "refused_lines_total",
-                "counter",
+            text.counter(
+                "tidings_logs_refused_lines_total",
                 "Lines that the target rejected.",
-                direct.rejected as f64,
+                direct.rejected,
             );
-            metric(
-                "refused_files",
-                "gauge",
+            text.gauge(
+                "tidings_logs_refused_files",
                 "Log files whose lines the target refuses, while it accepts others.",
-                direct.refused_files as f64,
+                direct.refused_files,
             );
-            metric(
-                "behind_bytes",
-                "gauge",
+            text.gauge(
+                "tidings_logs_behind_bytes",
                 "Bytes in log files that the target has not accepted yet.",
-                direct.pending_bytes as f64,
+                direct.pending_bytes,
             );
-            metric(
-                "lost_bytes_total",
-                "counter",
+            text.counter(
+                "tidings_logs_lost_bytes_total",
                 "Bytes that are known to be lost. The size of files that were never seen is unknown.",
-                direct.lost_bytes as f64,
+                direct.lost_bytes,
             );
-            metric(
-                "lost_files_total",
-                "counter",
+            text.counter(
+                "tidings_logs_lost_files_total",
                 "Log files that are lost wholly or in part.",
-                direct.lost_files as f64,
+                direct.lost_files,
             );
-            metric(
-                "deleted_bytes",
-                "gauge",
+            text.gauge(
+                "tidings_logs_deleted_bytes",
                 "Size of the deleted log files that are kept open for the target.",
-                direct.deleted_bytes as f64,
+                direct.deleted_bytes,
             );
         }
-        text
+        text.into_text()
     }
 }

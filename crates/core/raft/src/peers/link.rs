@@ -1,6 +1,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex as SyncMutex;
+use tidings_pacing::Backoff;
 use tokio::{sync::Mutex, time::Instant};
 
 use super::{
@@ -10,8 +11,7 @@ use super::{
 };
 
 /// First and longest delay between attempts to connect to an unreachable server.
-const RETRY_DELAY_MIN: Duration = Duration::from_millis(50);
-const RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
 /// Connections without requests for this long are replaced: the other side is about to close them.
 const IDLE_MAX: Duration = Duration::from_secs(20);
 
@@ -32,7 +32,7 @@ struct LinkState {
 struct FailedAttempt {
     reason: Arc<str>,
     retry_at: Instant,
-    delay: Duration,
+    backoff: Backoff,
 }
 
 impl LinkState {
@@ -103,13 +103,11 @@ impl Link {
                 Ok(connection)
             }
             Err(error) => {
-                let delay = state.failed.as_ref().map_or(RETRY_DELAY_MIN, |failed| {
-                    (failed.delay * 2).min(RETRY_DELAY_MAX)
-                });
+                let mut backoff = state.failed.as_ref().map_or(BACKOFF, |it| it.backoff);
                 state.failed = Some(FailedAttempt {
                     reason: error.to_string().into(),
-                    retry_at: Instant::now() + delay,
-                    delay,
+                    retry_at: Instant::now() + backoff.next_delay(),
+                    backoff,
                 });
                 Err(error)
             }

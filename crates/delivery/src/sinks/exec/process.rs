@@ -6,6 +6,7 @@ use parking_lot::Mutex;
 use rustix::io::ioctl_fionread;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tidings_child_environment::remove_agent_variables;
+use tidings_pacing::Backoff;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWriteExt as _, BufReader};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::runtime::Handle;
@@ -145,7 +146,7 @@ impl Process {
         timeout_error: impl Fn() -> String,
     ) -> Result<(), Option<String>> {
         let (mut unread, mut since) = (u64::MAX, Instant::now());
-        let mut interval = POLL_INTERVAL_MIN;
+        let mut backoff = Backoff::new(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX);
         loop {
             // Before the pipe is checked: what is unread after the exit stays unread.
             let has_exited = self.exit_status().is_some();
@@ -157,8 +158,7 @@ impl Process {
                 Ok(_) => {}
                 Err(error) => return Err(Some(error.to_string())),
             }
-            sleep(interval).await;
-            interval = (2 * interval).min(POLL_INTERVAL_MAX);
+            sleep(backoff.next_delay()).await;
         }
     }
 

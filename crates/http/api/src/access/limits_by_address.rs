@@ -18,6 +18,7 @@ use axum::body::Body;
 use bytes::Bytes;
 use http::StatusCode;
 use http_body::{Body as _, Frame, SizeHint};
+use tidings_pacing::{Rate, RateLimiter};
 use tokio::time::{Instant, Sleep, sleep};
 use tracing::warn;
 
@@ -30,8 +31,6 @@ use crate::protocol::peer_address::PeerAddress;
 const CALLERS_MAX: usize = 65_536;
 /// How often callers without recent requests are removed while there are too many.
 const REMOVAL_INTERVAL: Duration = Duration::from_secs(1);
-/// How far a caller may exceed its rate after a pause: by what it may send in this time.
-const BURST: Duration = Duration::from_secs(1);
 /// How often the same client is logged.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -109,34 +108,17 @@ struct Callers {
 /// What one caller has used of its limits.
 #[derive(Debug, Default)]
 struct Rates {
-    requests: Rate,
-    bytes: Rate,
+    requests: RateLimiter,
+    bytes: RateLimiter,
     logged: Option<Instant>,
 }
 
-/// The time at which a caller would have sent what it sent, at exactly the permitted rate.
-#[derive(Clone, Copy, Debug, Default)]
-struct Rate(Option<Instant>);
-
-// === impl Rate ===
-
-impl Rate {
-    /// How long the caller has to wait until it may send again.
-    fn wait(self, now: Instant) -> Duration {
-        let ahead = self.0.map_or(Duration::ZERO, |at| at - now);
-        ahead.saturating_sub(BURST)
-    }
-
-    /// Records `amount` at a limit of `per_second`.
-    fn record(&mut self, amount: u64, per_second: u64, now: Instant) {
-        let takes = Duration::from_secs_f64(amount as f64 / per_second.max(1) as f64);
-        let from = self.0.map_or(now, |at| at.max(now));
-        self.0 = Some(from + takes);
-    }
-
-    /// Whether the caller sends so little that nothing has to be remembered.
-    fn is_idle(self, now: Instant) -> bool {
-        self.0.is_none_or(|at| at <= now)
+/// The rate of a setting. After a pause, a caller may send the units of one second at once, and one more.
+fn rate(per_second: u64) -> Rate {
+    let per_second = per_second.max(1) as f64;
+    Rate {
+        per_second,
+        burst: per_second + 1.0,
     }
 }
 
@@ -251,10 +233,11 @@ impl LimitsByAddress {
                 "http.request_bytes_per_second_max",
             ),
         ];
-        for (max, rate, unit, setting) in limits {
-            let (Some(max), wait) = (max, rate.wait(now)) else {
+        for (max, limiter, unit, setting) in limits {
+            let Some(max) = max else {
                 continue;
             };
+            let wait = limiter.wait(rate(max), now);
             if wait.is_zero() {
                 continue;
             }
@@ -272,7 +255,7 @@ impl LimitsByAddress {
             return Err(ApiError::new(status, "too_many_requests", message).with_retry_after(wait));
         }
         if let Some(max) = requests_max {
-            rates.requests.record(1, max, now);
+            rates.requests.record(1, rate(max), now);
         }
         Ok(())
     }
@@ -289,7 +272,7 @@ impl LimitsByAddress {
             Some(per_second) if !body.is_end_stream() => Body::new(MeasuredBody {
                 limits: Arc::clone(self),
                 caller,
-                per_second,
+                rate: rate(per_second),
                 body,
                 pause: None,
             }),
@@ -376,7 +359,7 @@ impl Rates {
 struct MeasuredBody {
     limits: Arc<LimitsByAddress>,
     caller: Caller,
-    per_second: u64,
+    rate: Rate,
     body: Body,
     /// Set while the caller is ahead of its limit.
     pause: Option<Pin<Box<Sleep>>>,
@@ -400,9 +383,9 @@ impl http_body::Body for MeasuredBody {
         {
             let now = Instant::now();
             let mut callers = lock(&self.limits.callers);
-            let rate = &mut callers.rates(&self.caller, now).bytes;
-            rate.record(data.len() as u64, self.per_second, now);
-            let wait = rate.wait(now);
+            let limiter = &mut callers.rates(&self.caller, now).bytes;
+            limiter.record(data.len(), self.rate, now);
+            let wait = limiter.wait(self.rate, now);
             drop(callers);
             if !wait.is_zero() {
                 self.pause = Some(Box::pin(sleep(wait)));

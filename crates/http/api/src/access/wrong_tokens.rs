@@ -13,6 +13,7 @@ use std::net::IpAddr;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use tidings_pacing::Backoff;
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -95,8 +96,7 @@ impl WrongTokens {
 fn delay(count: u32) -> Duration {
     match count.checked_sub(FREE_ATTEMPTS + 1) {
         None => Duration::ZERO,
-        // The delay has reached its maximum long before the shift overflows.
-        Some(doublings) => (DELAY_MIN * (1 << doublings.min(10))).min(DELAY_MAX),
+        Some(retries) => Backoff::new(DELAY_MIN, DELAY_MAX).delay(retries),
     }
 }
 

@@ -1,4 +1,5 @@
 use serde_json::Value;
+pub use tidings_prometheus::{Metric, MetricFamily};
 
 /// A component of an agent that reports its status and metrics.
 pub trait StatusSource: Send + Sync + 'static {
@@ -17,32 +18,4 @@ pub trait StatusSource: Send + Sync + 'static {
     fn metric_families(&self) -> Vec<MetricFamily> {
         Vec::new()
     }
-}
-
-/// A metric for `/v1/metrics`.
-#[derive(Clone, Copy, Debug)]
-pub struct Metric {
-    /// Its Prometheus name.
-    pub name: &'static str,
-    /// Its description, one sentence.
-    pub help: &'static str,
-    /// Whether it is a counter; otherwise it is a gauge.
-    pub is_counter: bool,
-    /// Its current value.
-    pub value: u64,
-}
-
-/// A metric for `/v1/metrics` with one value for each of several objects.
-#[derive(Clone, Debug)]
-pub struct MetricFamily {
-    /// Its Prometheus name.
-    pub name: &'static str,
-    /// Its description, one sentence.
-    pub help: &'static str,
-    /// Whether it is a counter; otherwise it is a gauge.
-    pub is_counter: bool,
-    /// The label that names an object, such as `cluster`.
-    pub label: &'static str,
-    /// The name and value of each object. An empty name adds no label.
-    pub values: Vec<(String, u64)>,
 }

@@ -7,13 +7,13 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, header};
 use tidings_event::Index;
+use tidings_prometheus::{Exposition, MetricsFormat, label};
 
 use crate::access::caller::Caller;
 use crate::app::App;
 use crate::backend::Backend;
 use crate::backend::timeline::{PeersStatus, Timeline, TimelineStatus};
 use crate::error::ApiError;
-use crate::metrics::{Exposition, MetricsFormat, label};
 use crate::resources::counters;
 use crate::resources::webhooks;
 
@@ -23,7 +23,8 @@ pub(crate) async fn metrics(
     caller: Caller,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
-    let format = MetricsFormat::accepted(&headers);
+    let accept = headers.get_all(header::ACCEPT).iter();
+    let format = MetricsFormat::accepted(accept.filter_map(|value| value.to_str().ok()));
     let mut text = Exposition::new(format);
     app.metrics.render(&mut text);
     let mut metrics = match &app.backend {

@@ -19,6 +19,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::{http1, http2};
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use tidings_pacing::Backoff;
 use tidings_tls::ServerTls;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -118,7 +119,7 @@ impl ApiServer {
         let kill = CancellationToken::new();
         let protocols = Arc::new(Protocols::new(http));
         tokio::spawn(revoke_outdated_callers(Arc::clone(&self.app)));
-        let mut pause = ACCEPT_PAUSE_MIN;
+        let mut backoff = Backoff::new(ACCEPT_PAUSE_MIN, ACCEPT_PAUSE_MAX);
         let mut is_stopping = false;
 
         loop {
@@ -140,7 +141,7 @@ impl ApiServer {
             };
             let (socket, peer) = match accepted {
                 Ok(accepted) => {
-                    pause = ACCEPT_PAUSE_MIN;
+                    backoff.reset();
                     accepted
                 }
                 // The client disconnected before it was accepted.
@@ -150,9 +151,8 @@ impl ApiServer {
                     warn!(error = %error, "cannot accept a connection");
                     tokio::select! {
                         () = &mut shutdown => is_stopping = true,
-                        () = tokio::time::sleep(pause) => {}
+                        () = tokio::time::sleep(backoff.next_delay()) => {}
                     }
-                    pause = (pause * 2).min(ACCEPT_PAUSE_MAX);
                     continue;
                 }
             };

@@ -16,7 +16,7 @@ use std::time::Duration;
 use reqwest::Url;
 use tokio::time::Instant;
 
-use crate::backoff;
+use crate::backoff::Backoff;
 
 /// Limit of configured and discovered addresses together. A cluster has five or seven servers, so a longer list is
 /// faulty.
@@ -27,9 +27,6 @@ const BACKOFF_FIRST: Duration = Duration::from_secs(1);
 
 /// The client uses a recovered server again within this time.
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
-
-/// Doublings after which the backoff has reached its maximum.
-const BACKOFF_DOUBLINGS_MAX: u32 = 5;
 
 /// Address of one server.
 #[derive(Debug)]
@@ -76,8 +73,8 @@ struct State {
 struct Candidate {
     address: Arc<Address>,
     is_configured: bool,
-    /// Since its last success.
-    failures: u32,
+    /// Reset by a success.
+    backoff: Backoff,
     backoff_until: Option<Instant>,
 }
 
@@ -86,7 +83,7 @@ impl Candidate {
         Candidate {
             address: Arc::new(Address::new(url)),
             is_configured,
-            failures: 0,
+            backoff: Backoff::new(BACKOFF_FIRST, BACKOFF_MAX),
             backoff_until: None,
         }
     }
@@ -149,10 +146,7 @@ impl Addresses {
         let mut state = self.lock();
         for candidate in &mut state.candidates {
             if candidate.address.url == address.url {
-                let doublings = candidate.failures.min(BACKOFF_DOUBLINGS_MAX);
-                let full = (BACKOFF_FIRST * (1 << doublings)).min(BACKOFF_MAX);
-                candidate.failures = candidate.failures.saturating_add(1);
-                candidate.backoff_until = Some(now + full / 2 + backoff::random_up_to(full / 2));
+                candidate.backoff_until = Some(now + candidate.backoff.next_delay());
             }
         }
         state
@@ -166,7 +160,7 @@ impl Addresses {
         let mut state = self.lock();
         for candidate in &mut state.candidates {
             if candidate.address.url == address.url {
-                candidate.failures = 0;
+                candidate.backoff.reset();
                 candidate.backoff_until = None;
             }
         }

@@ -1,4 +1,3 @@
-use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
 /// Longest delay that a target can request with `Retry-After`. Nomad deletes log files meanwhile.
@@ -62,10 +61,4 @@ impl SendResult {
 /// The beginning of an error message of the target.
 pub(crate) fn shortened(text: &str) -> String {
     text.chars().take(ERROR_CHARS_MAX).collect()
-}
-
-/// 75 to 100 % of a backoff, so that the nodes do not all retry at the same time after an outage.
-pub(crate) fn with_jitter(backoff: Duration) -> Duration {
-    let random = RandomState::new().hash_one(()) % 250;
-    backoff.mul_f64(1.0 - random as f64 / 1_000.0)
 }

@@ -1,3 +1,4 @@
+use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
@@ -6,6 +7,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tidings_error_chain::error_chain;
+use tidings_pacing::{Backoff, with_jitter};
 use tidings_rare_warning::warn_rarely;
 use tidings_vector_config::{NodeInfo, Task};
 use tokio::sync::{Notify, oneshot, watch};
@@ -15,7 +17,7 @@ use tracing::{info, warn};
 use super::batch::Batch;
 use super::config::{DirectConfig, Target};
 use super::positions::Positions;
-use super::send_result::{RETRY_AFTER_MAX, Retry, SendResult, Unstored, with_jitter};
+use super::send_result::{RETRY_AFTER_MAX, Retry, SendResult, Unstored};
 use super::sink::Sink;
 use super::tails::{LogTails, start_finder};
 use crate::collector::now;
@@ -33,8 +35,8 @@ const STOP_GRACE: Duration = Duration::from_secs(10);
 /// After this many consecutive requests in which the target rejected every line, the status shows that as a problem.
 const REJECTED_REQUESTS_MAX: u32 = 3;
 /// First and longest delay before refused lines are sent again.
-pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(250);
-pub(crate) const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
+pub(crate) const BACKOFF: Backoff = Backoff::new(RETRY_DELAY, Duration::from_secs(30));
 /// How many times the target may refuse a request before the lines of each file are sent alone.
 const REFUSALS_MAX: u32 = 4;
 /// After this many accepted requests, a size that was reduced is doubled, up to the configured one.
@@ -468,8 +470,9 @@ impl Shipper {
     /// Reports a failure, and delays the next request.
     fn handle_failure(&mut self, reason: &str) {
         warn_rarely!(reason, why = reason, "cannot send logs; retrying");
-        let factor = 2_u32.saturating_pow(self.failures);
-        self.delay = with_jitter(RETRY_DELAY.saturating_mul(factor).min(RETRY_DELAY_MAX));
+        // With jitter, so that the nodes do not all retry at the same time after an outage.
+        let random = RandomState::new().hash_one(());
+        self.delay = with_jitter(BACKOFF.delay(self.failures), 0.25, random);
         self.failures = self.failures.saturating_add(1);
         let mut status = self.probe.status.lock();
         reason.clone_into(&mut status.error);

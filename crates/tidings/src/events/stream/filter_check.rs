@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use tidings_client::{Client, ClientError, EventsRequest, HistoryPlace, Selection};
+use tidings_pacing::Backoff;
 
 /// Time before the first check, so that a stream with events needs none. It doubles up to the maximum.
 const CHECK_DELAY_MIN: Duration = Duration::from_millis(500);
@@ -32,10 +33,9 @@ pub async fn wait_for_notice(client: &Client, selection: &Selection) -> String {
     }
     let mut request = EventsRequest::new(selection.clone());
     (request.newest_first, request.limit) = (true, Some(1));
-    let mut delay = CHECK_DELAY_MIN;
+    let mut backoff = Backoff::new(CHECK_DELAY_MIN, CHECK_DELAY_MAX);
     loop {
-        tokio::time::sleep(delay).await;
-        delay = (delay * 2).min(CHECK_DELAY_MAX);
+        tokio::time::sleep(backoff.next_delay()).await;
         let mut pages = client.events(request.clone());
         // A failed check has no notice, and the stream reports a lost connection.
         let _ = tokio::time::timeout(CHECK_TIME_MAX, pages.collect()).await;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use tidings_counters::{CounterReport, GroupReport, Report};
 use tidings_event::{Severity, Timestamp};
+use tidings_prometheus::{Exposition, label};
 
 use super::access::is_readable;
 use super::source::report;
@@ -11,7 +12,6 @@ use crate::access::caller::Caller;
 use crate::app::App;
 use crate::backend::timeline::Timeline;
 use crate::error::ApiError;
-use crate::metrics::{Exposition, label};
 
 /// Appends the metrics of events and counters. Thousands of series take long enough to delay other requests, so another
 /// thread formats them.

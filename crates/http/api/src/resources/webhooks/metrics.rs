@@ -8,10 +8,10 @@ use std::time::SystemTime;
 use serde_json::{Value, json};
 use tidings_delivery::{BreakerState, RegisteredWebhook, WebhookState};
 use tidings_event::Timestamp;
+use tidings_prometheus::{Exposition, label};
 use tidings_timeline::StateView;
 
 use crate::error::ApiError;
-use crate::metrics::{Exposition, label};
 
 /// The number of webhooks, and the names of those that are not delivering.
 ///

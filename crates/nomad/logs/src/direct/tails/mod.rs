@@ -25,7 +25,7 @@ use tidings_vector_config::{LogFile, OptionalField, logs_dir};
 
 use super::batch::{Batch, now_nanos};
 use super::positions::Positions;
-use super::shipper::{RETRY_DELAY, RETRY_DELAY_MAX, ShippedTask, ShipperStatus};
+use super::shipper::{BACKOFF, ShippedTask, ShipperStatus};
 use crate::gaps::{Gaps, LossReason};
 use crate::read_progress::try_log_files;
 use crate::{Config, Error};
@@ -464,7 +464,7 @@ impl LogTails {
             let count = known + u32::from(is_cause);
             let delay = match count {
                 0 => Duration::ZERO,
-                _ => (RETRY_DELAY * 2_u32.saturating_pow(count)).min(RETRY_DELAY_MAX),
+                _ => BACKOFF.delay(count),
             };
             stream.refusal = Some(Refusal {
                 count,

@@ -1,0 +1,27 @@
+/// A metric for `/v1/metrics`.
+#[derive(Clone, Copy, Debug)]
+pub struct Metric {
+    /// Its Prometheus name.
+    pub name: &'static str,
+    /// Its description, one sentence.
+    pub help: &'static str,
+    /// Whether it is a counter; otherwise it is a gauge.
+    pub is_counter: bool,
+    /// Its current value.
+    pub value: u64,
+}
+
+/// A metric for `/v1/metrics` with one value for each of several objects.
+#[derive(Clone, Debug)]
+pub struct MetricFamily {
+    /// Its Prometheus name.
+    pub name: &'static str,
+    /// Its description, one sentence.
+    pub help: &'static str,
+    /// Whether it is a counter; otherwise it is a gauge.
+    pub is_counter: bool,
+    /// The label that names an object, such as `cluster`.
+    pub label: &'static str,
+    /// The name and value of each object. An empty name adds no label.
+    pub values: Vec<(String, u64)>,
+}
