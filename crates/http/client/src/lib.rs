@@ -33,6 +33,7 @@ mod lines;
 mod management;
 mod past;
 mod publishing;
+mod received;
 mod state;
 mod streaming;
 mod tls;
@@ -62,6 +63,7 @@ pub use publishing::publish_stream::{
     TransactionSender,
 };
 pub use publishing::transaction::{Transaction, TransactionError};
+pub use received::Received;
 pub use reqwest::Url;
 pub use state::at::{PastStatePage, PastStatePages};
 pub use state::entry::{Entry, PutOptions};

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use reqwest::Method;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::error::ClientError;
@@ -15,12 +16,12 @@ const PAGE_ITEMS: &str = "1000";
 
 impl Client {
     /// Requests a list whose items are in `property`, with all its pages. Earlier agents send it as one page.
-    pub(crate) async fn item_list(
+    pub(crate) async fn item_list<T: DeserializeOwned>(
         &self,
         path: &[&str],
         query: &[(&str, &str)],
         property: &str,
-    ) -> Result<Value, ClientError> {
+    ) -> Result<T, ClientError> {
         let (mut list, mut next) = self.item_page(path, query, None).await?;
         while let Some(token) = next {
             let (mut page, after) = self.item_page(path, query, Some(&token)).await?;
@@ -31,7 +32,10 @@ impl Client {
             }
             next = after;
         }
-        Ok(list)
+        serde_json::from_value(list).map_err(|source| ClientError::Answer {
+            address: self.address(),
+            source,
+        })
     }
 
     /// Requests one page. Returns the token of the next one.

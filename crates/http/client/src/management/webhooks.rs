@@ -1,14 +1,8 @@
-use std::time::Duration;
-
 use reqwest::Method;
-use reqwest::header::CONTENT_TYPE;
 use serde_json::Value;
 
 use crate::error::ClientError;
-use crate::transport::client::{Client, ServerClient};
-
-/// Additional timeout: a test has to wait for the webhook.
-const TEST_EXTRA: Duration = Duration::from_secs(30);
+use crate::transport::client::Client;
 
 /// Webhooks. The agent's `/v1/openapi.json` describes the JSON.
 impl Client {
@@ -160,28 +154,5 @@ impl Client {
         let path = ["v1", "webhooks", name, "test"];
         self.request_json(Method::POST, &path, &[], Some(change))
             .await
-    }
-
-    /// Sends a request that is safe to repeat.
-    pub(crate) async fn request_json(
-        &self,
-        method: Method,
-        path: &[&str],
-        query: &[(&str, &str)],
-        body: Option<&Value>,
-    ) -> Result<Value, ClientError> {
-        let ask = |server: ServerClient| {
-            let mut request = server.request(method.clone(), server.url(path, query));
-            if let Some(body) = body {
-                request = request
-                    .header(CONTENT_TYPE, "application/json")
-                    .body(body.to_string());
-            }
-            async move {
-                let (_, body) = server.exchange(request, TEST_EXTRA).await?;
-                server.decode(&body)
-            }
-        };
-        self.try_servers(ask).await
     }
 }

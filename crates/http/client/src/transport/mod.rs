@@ -5,4 +5,5 @@ pub(crate) mod client;
 pub(crate) mod discovery;
 pub(crate) mod discovery_schedule;
 pub(crate) mod http_clients;
+mod json;
 pub(crate) mod pass;
