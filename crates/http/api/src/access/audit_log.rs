@@ -2,34 +2,29 @@
 
 use std::net::IpAddr;
 use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
 
 use axum::extract::Request;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use tidings_pacing::{Rate, RateLimiter};
+use tidings_rare_warning::warn_rarely;
 use tokio::time::Instant;
-use tracing::warn;
 
 use crate::protocol::peer_address::PeerAddress;
 
-/// Denied requests that are recorded in a row. A stranger must not fill the timeline.
-const DENIED_BURST: f64 = 100.0;
-/// Time after which another denied request is recorded.
-const DENIED_INTERVAL: Duration = Duration::from_millis(500);
+/// Denied requests that are recorded. A stranger must not fill the timeline.
+const DENIED_RATE: Rate = Rate {
+    per_second: 2.0,
+    burst: 100.0,
+};
 
 /// Characters of a request's target that are recorded. They fit into the key of an event.
 const TARGET_CHARS_MAX: usize = 256;
 
 /// Limits how many denied requests are recorded. Permitted ones always are.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct AuditLog {
-    denied: Mutex<Budget>,
-}
-
-#[derive(Debug)]
-struct Budget {
-    left: f64,
-    at: Instant,
+    denied: Mutex<RateLimiter>,
 }
 
 /// An administrative request.
@@ -67,18 +62,6 @@ pub(crate) struct AuditDetails {
     /// Replaces the target of the path.
     pub(crate) target: Option<String>,
     pub(crate) details: Value,
-}
-
-impl Default for AuditLog {
-    fn default() -> AuditLog {
-        let budget = Budget {
-            left: DENIED_BURST,
-            at: Instant::now(),
-        };
-        AuditLog {
-            denied: Mutex::new(budget),
-        }
-    }
 }
 
 impl Act {
@@ -130,17 +113,16 @@ fn target(pattern: &str, path: &str) -> String {
 
 impl AuditLog {
     pub(crate) fn has_budget(&self) -> bool {
-        let mut budget = self.denied.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut limiter = self.denied.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
-        let earned = now.duration_since(budget.at).as_secs_f64() / DENIED_INTERVAL.as_secs_f64();
-        let had_any = budget.left >= 1.0;
-        budget.left = (budget.left + earned).min(DENIED_BURST);
-        budget.at = now;
-        let has_any = budget.left >= 1.0;
+        let has_any = limiter.wait(DENIED_RATE, now).is_zero();
         if has_any {
-            budget.left -= 1.0;
-        } else if had_any {
-            warn!("too many denied requests: the audit log leaves some out");
+            limiter.record(1, DENIED_RATE, now);
+        } else {
+            warn_rarely!(
+                (),
+                "too many denied requests: the audit log leaves some out"
+            );
         }
         has_any
     }
