@@ -1,4 +1,4 @@
-//! Checks of the documentation: cited tests, links and the list of dependencies.
+//! Checks of the documentation: tests of the guarantees, links, and the reasons for dependencies.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -6,8 +6,6 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 
-/// Lists the tests of each promise, in tables whose last column is `tests`.
-const TESTED_BEHAVIOUR: &str = "docs/tested-behaviour.md";
 /// Folders that contain tests.
 const TEST_FOLDERS: [&str; 4] = ["crates", "interop", "sim", "xtask"];
 /// Folders that contain a `Cargo.toml`.
@@ -63,48 +61,38 @@ fn test_names() -> Result<BTreeSet<String>> {
     Ok(names)
 }
 
-/// The words in backticks in the last column of each table that ends with a column `tests`.
-fn cited_tests(text: &str) -> Vec<String> {
-    let mut cited = Vec::new();
-    let mut within = false;
-    for line in text.lines() {
-        let cells: Vec<_> = line
-            .trim()
-            .trim_matches('|')
-            .split('|')
-            .map(str::trim)
-            .collect();
-        if !line.trim_start().starts_with('|') {
-            within = false;
-        } else if cells.last() == Some(&"tests") {
-            within = true;
-        } else if within {
-            let last = cells.last().copied().unwrap_or_default();
-            cited.extend(last.split('`').skip(1).step_by(2).map(str::to_owned));
-        }
-    }
-    cited
+/// The guarantees at the beginning of a test's name: `g1` and `g2` of `g1_g2_leader_is_replaced`.
+fn guarantees_of(test: &str) -> impl Iterator<Item = &str> {
+    test.split('_').take_while(|word| {
+        word.strip_prefix('g')
+            .is_some_and(|number| number.parse::<u8>().is_ok())
+    })
 }
 
 #[test]
-fn tests_cited_by_documents_exist() -> Result<()> {
+fn documented_and_tested_guarantees_are_the_same() -> Result<()> {
+    let page = fs::read_to_string(root().join("docs/guarantees.md"))?;
+    let anchors = anchors(&page);
+    let first_words = anchors.iter().filter_map(|anchor| anchor.split('-').next());
+    let documented: BTreeSet<_> = first_words.flat_map(guarantees_of).collect();
+    ensure!(documented.len() >= 9, "too few guarantees: {documented:?}");
     let names = test_names()?;
-    let text = fs::read_to_string(root().join(TESTED_BEHAVIOUR))
-        .with_context(|| format!("cannot read {TESTED_BEHAVIOUR}"))?;
-    let cited = cited_tests(&text);
-    ensure!(!cited.is_empty(), "{TESTED_BEHAVIOUR} cites no tests");
-    let missing: Vec<_> = cited.iter().filter(|name| !names.contains(*name)).collect();
-    assert!(
-        missing.is_empty(),
-        "{TESTED_BEHAVIOUR} cites tests that do not exist: {missing:?}"
-    );
+    let tested: BTreeSet<_> = names.iter().flat_map(|name| guarantees_of(name)).collect();
+    assert_eq!(documented, tested);
     Ok(())
 }
 
-#[test]
-fn only_columns_of_tests_are_citations() {
-    let text = "`prose`\n\n| a | tests |\n| --- | --- |\n| `x` | `one_test`, `two_test` |\n\n| b | c |\n| - | - |\n| d | `e` |\n";
-    assert_eq!(cited_tests(text), ["one_test", "two_test"]);
+/// The anchors of a page's headings, as GitHub derives them.
+fn anchors(page: &str) -> BTreeSet<String> {
+    let outside_of_code = page.split("```").step_by(2).flat_map(str::lines);
+    outside_of_code
+        .filter(|line| line.starts_with('#'))
+        .map(|line| {
+            let mut heading = line.trim_start_matches('#').trim().to_lowercase();
+            heading.retain(|c| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_'));
+            heading.replace(' ', "-")
+        })
+        .collect()
 }
 
 #[test]
@@ -128,13 +116,22 @@ fn relative_links_in_documents_have_a_target() -> Result<()> {
             .skip(1)
             .filter_map(|rest| rest.split(')').next())
         {
-            let file = target.split('#').next().unwrap_or_default();
-            if !file.is_empty() && !file.contains("://") {
-                assert!(
-                    folder.join(file).exists(),
-                    "{document} links to {target}, which does not exist"
-                );
+            if target.contains("://") {
+                continue;
             }
+            let (file, anchor) = target.split_once('#').unwrap_or((target, ""));
+            let file = match file {
+                "" => path.clone(),
+                file => folder.join(file),
+            };
+            assert!(
+                file.exists(),
+                "{document} links to {target}, which does not exist"
+            );
+            assert!(
+                anchor.is_empty() || anchors(&fs::read_to_string(file)?).contains(anchor),
+                "{document} links to {target}, but there is no such heading"
+            );
         }
     }
     Ok(())

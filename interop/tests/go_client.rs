@@ -56,6 +56,7 @@ fn go_client_follows_topics_and_keys() -> Result<()> {
     Ok(())
 }
 
+/// `Stream()` returns without waiting for an event.
 #[test]
 fn go_client_subscribes_immediately_to_an_idle_stream() -> Result<()> {
     let agent = Agent::start()?;

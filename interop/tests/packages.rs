@@ -154,6 +154,7 @@ fn release_name() -> Result<String> {
     Ok(name.unwrap_or("stable").to_owned())
 }
 
+/// Installs the `.deb` and the `.rpm`, publishes and follows as the service would, upgrades, and removes them.
 #[test]
 fn linux_packages_run_on_a_clean_system() -> Result<()> {
     require_root()?;
@@ -176,6 +177,7 @@ fn linux_packages_run_on_a_clean_system() -> Result<()> {
     run_isolated(IN_CLEAN_SYSTEM, &[root.path()])
 }
 
+/// Checks the image's command, user and health check.
 #[test]
 fn image_runs_without_its_host() -> Result<()> {
     require_root()?;

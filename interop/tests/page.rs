@@ -75,6 +75,7 @@ fn web_page_shows_the_timeline() -> Result<()> {
     run_browser_tests("timeline")
 }
 
+/// The page shows the server's sentences, severities and nodes, and finds events by them.
 #[test]
 fn web_page_finds_events() -> Result<()> {
     run_browser_tests("search")

@@ -226,6 +226,7 @@ fn check_access(agent: &Agent, access: &Access) -> Result<()> {
     Ok(())
 }
 
+/// Its history also gets indexes.
 #[test]
 fn data_directory_of_a_stopped_older_release_opens() -> Result<()> {
     check_data_dir(FIRST, "stopped.tar.gz")?;

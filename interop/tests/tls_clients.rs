@@ -270,6 +270,7 @@ fn python_nomad_follows_over_tls() -> Result<()> {
     Ok(())
 }
 
+/// The libraries read the same variables as the command line.
 #[test]
 fn python_and_go_libraries_follow_over_tls() -> Result<()> {
     let certificates = Certificates::new()?;

@@ -351,6 +351,7 @@ fn tagged_events_are_found_by_tag() {
     assert_eq!(printed, "Tags: None\n");
 }
 
+/// Also covers `sync` and `reload`.
 #[test]
 fn gluster_status_names_the_node_that_is_down() {
     let mut cluster = Cluster::of_three();

@@ -65,6 +65,7 @@ fn events_up_to(agent: &Agent, last: &str) -> Result<Vec<Value>> {
     Ok(events)
 }
 
+/// A real volume, from its creation to its deletion.
 #[test]
 fn all_events_of_a_gluster_volume_are_recorded_and_delivered() -> Result<()> {
     let host = Arc::new(Namespace::with_loopback()?);

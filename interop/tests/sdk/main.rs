@@ -52,6 +52,7 @@ fn c_library_passes_its_tests() -> Result<()> {
 }
 
 /// Python warns about sockets that were not closed.
+/// They include questions about the past with a team's token, through a relay, and to older agents.
 #[test]
 fn python_package_passes_its_tests() -> Result<()> {
     let stderr = run(Command::new(path_from_env("TIDINGS_PYTHON")?)
@@ -62,6 +63,7 @@ fn python_package_passes_its_tests() -> Result<()> {
 }
 
 /// The tests run with the race detector.
+/// They include questions about the past with a team's token, through a relay, and to older agents.
 #[test]
 fn go_module_passes_its_tests() -> Result<()> {
     run(Command::new(path_from_env("TIDINGS_GO")?)
@@ -71,6 +73,7 @@ fn go_module_passes_its_tests() -> Result<()> {
 }
 
 /// The tests need the packages of `web/`, which `cargo xtask interop` installs.
+/// They include TLS, the first program of the README, and questions about the past.
 #[test]
 fn typescript_package_passes_its_tests() -> Result<()> {
     run(Command::new(path_from_env("TIDINGS_NODE")?)

@@ -402,6 +402,7 @@ mod tests {
         spool.stop().await;
     }
 
+    /// Part of G2: acknowledged events survive a full disk.
     #[tokio::test]
     async fn spool_on_a_full_disk_sends_its_records_and_accepts_new_ones_later() {
         let directory = tempfile::tempdir().unwrap();

@@ -320,6 +320,7 @@ async fn cancelled_next_loses_no_frame() {
     assert_eq!(indexes, (1..=20).collect::<Vec<_>>());
 }
 
+/// Part of G4: subscribers miss nothing silently.
 #[tokio::test]
 async fn stream_reports_a_reset_and_follows_the_new_timeline() {
     // The new timeline may never reach index 43.

@@ -284,6 +284,7 @@ async fn comparison_finds_changes_missing_in_stream() {
     follower.stop().await;
 }
 
+/// That includes volumes, variables, ACL objects, policies and quotas.
 #[tokio::test]
 async fn comparison_covers_all_kinds_of_objects() {
     const KINDS: [(&str, &str, &str); 13] = [
@@ -340,6 +341,7 @@ async fn comparison_covers_all_kinds_of_objects() {
     }
 }
 
+/// These are the configurations of the scheduler and of autopilot.
 #[tokio::test]
 async fn configurations_of_the_cluster_are_stored() {
     let fixture = Fixture::new().await;

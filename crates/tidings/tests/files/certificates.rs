@@ -56,6 +56,7 @@ fn self_signed_certificate_works_for_webhooks() {
     receiver.await_request(&["old.example", "POST /hook"]);
 }
 
+/// These are keys with a passphrase or on P-521, and binary files.
 #[test]
 fn unusable_keys_and_certificates_get_their_true_cause() {
     let folder = Folder::new();

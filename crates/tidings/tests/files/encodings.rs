@@ -23,6 +23,7 @@ fn windows(text: &str) -> String {
 
 const EVENT: &str = "{\"Topic\":~\"A\",\"Type\":\"B\",\"Payload\":{\"Name\":\"Zoë\u{a0}🎉\"}}";
 
+/// The forms are byte order marks, UTF-16, CRLF and no-break spaces.
 #[test]
 fn agent_reads_its_files_in_every_form() {
     for form in FORMS {

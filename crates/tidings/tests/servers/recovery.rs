@@ -49,6 +49,7 @@ fn history_text(data_dir: &Path) -> String {
     String::from_utf8(bytes.collect()).unwrap()
 }
 
+/// Also: old servers that return cannot join or change the new cluster.
 #[test]
 fn surviving_server_is_recovered_and_grows_to_three() {
     let mut cluster = Cluster::of_three_with(SMALL);
@@ -155,6 +156,7 @@ fn surviving_server_is_recovered_and_grows_to_three() {
     cluster.check_one_history();
 }
 
+/// There is no recovery while the cluster runs, or without confirmation.
 #[test]
 fn recovery_is_rejected_while_it_could_harm() {
     let mut cluster = Cluster::of_three();

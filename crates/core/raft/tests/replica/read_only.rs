@@ -3,6 +3,7 @@ use tidings_raft::ReadOnlyTimeline;
 use crate::server::{Server, publish_one};
 
 /// After a start on a full disk, tasks of the HTTP server can still have the timeline when the replica opens.
+/// Part of G2: an agent that started on a full disk accepts events once there is space.
 #[tokio::test]
 async fn replica_opens_once_the_lock_is_dropped_although_the_read_only_timeline_exists() {
     let server = Server::new();

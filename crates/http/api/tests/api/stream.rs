@@ -301,6 +301,7 @@ async fn streams_beyond_the_limit_are_rejected() {
     assert!(response.text().contains("stream.streams_max"));
 }
 
+/// Part of G4: subscribers miss nothing silently.
 #[tokio::test]
 async fn removed_frames_are_skipped_or_rejected_when_strict() {
     let server = Server::start().await;

@@ -93,6 +93,7 @@ async fn metrics(server: &Server, client: ClientConfig) -> String {
     get(stream, "/v1/metrics").await.text().to_owned()
 }
 
+/// The protocols are HTTP/1, HTTP/2, WebSockets and streams.
 #[tokio::test]
 async fn all_protocols_work_over_tls() {
     let certificates = Certificates::new();
