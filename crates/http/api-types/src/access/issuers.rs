@@ -1,0 +1,4 @@
+//! Issuers of JWTs.
+
+#[cfg(test)]
+pub(crate) fn describe(_api: &mut crate::openapi::Api) {}

@@ -1,0 +1,4 @@
+//! Tokens.
+
+#[cfg(test)]
+pub(crate) fn describe(_api: &mut crate::openapi::Api) {}

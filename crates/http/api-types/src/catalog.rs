@@ -1,0 +1,4 @@
+//! The catalog of event types.
+
+#[cfg(test)]
+pub(crate) fn describe(_api: &mut crate::openapi::Api) {}

@@ -1,0 +1,4 @@
+//! Digests that compare the histories of servers.
+
+#[cfg(test)]
+pub(crate) fn describe(_api: &mut crate::openapi::Api) {}

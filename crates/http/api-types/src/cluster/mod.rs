@@ -1,0 +1,14 @@
+//! The servers and their data.
+
+pub mod digests;
+pub mod history_chain;
+pub mod servers;
+pub mod snapshot;
+
+#[cfg(test)]
+pub(crate) fn describe(api: &mut crate::openapi::Api) {
+    digests::describe(api);
+    history_chain::describe(api);
+    servers::describe(api);
+    snapshot::describe(api);
+}

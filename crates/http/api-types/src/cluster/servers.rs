@@ -1,0 +1,4 @@
+//! The servers that store the timeline.
+
+#[cfg(test)]
+pub(crate) fn describe(_api: &mut crate::openapi::Api) {}

@@ -1,0 +1,4 @@
+//! Counters of events.
+
+#[cfg(test)]
+pub(crate) fn describe(_api: &mut crate::openapi::Api) {}

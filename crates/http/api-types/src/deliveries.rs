@@ -1,0 +1,4 @@
+//! Deliveries, attempts and dead letters of webhooks.
+
+#[cfg(test)]
+pub(crate) fn describe(_api: &mut crate::openapi::Api) {}

@@ -1,0 +1,4 @@
+//! Publishing and following events.
+
+#[cfg(test)]
+pub(crate) fn describe(_api: &mut crate::openapi::Api) {}

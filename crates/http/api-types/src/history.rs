@@ -1,0 +1,4 @@
+//! Questions about the past.
+
+#[cfg(test)]
+pub(crate) fn describe(_api: &mut crate::openapi::Api) {}

@@ -1,0 +1,35 @@
+//! Requests, responses and error codes of the HTTP API. Server, client and command line share them.
+//!
+//! Each module has the types of one resource, and a function `describe` with its operations. A test derives the
+//! OpenAPI document from both, and compares it with the committed `openapi.json`. Only that test compiles the schemas.
+//!
+//! Clients work with older and newer servers: a response type ignores unknown fields, and has a default for each field
+//! that an older server does not send.
+
+pub mod access;
+pub mod catalog;
+pub mod cluster;
+pub mod counters;
+pub mod deliveries;
+pub mod events;
+pub mod gluster;
+pub mod history;
+pub mod nomad;
+pub mod pool;
+pub mod reporters;
+pub mod state;
+pub mod status;
+pub mod webhooks;
+
+#[cfg(test)]
+mod document;
+mod error_code;
+#[cfg(test)]
+mod openapi;
+mod outcome;
+
+pub use error_code::ErrorCode;
+pub use outcome::{Done, ErrorBody, ErrorDetails};
+
+/// The OpenAPI 3.1 document of the API, as JSON.
+pub const OPENAPI_DOCUMENT: &str = include_str!("../openapi.json");

@@ -1,0 +1,4 @@
+//! The state: the current entry of each key.
+
+#[cfg(test)]
+pub(crate) fn describe(_api: &mut crate::openapi::Api) {}

@@ -1,0 +1,4 @@
+//! Webhooks and other sinks.
+
+#[cfg(test)]
+pub(crate) fn describe(_api: &mut crate::openapi::Api) {}
