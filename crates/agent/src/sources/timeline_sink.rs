@@ -6,9 +6,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use futures_util::future::BoxFuture;
 use serde_json::value::RawValue;
 use tidings_api::{
-    Backend, CommandResult, INVALID_PAYLOAD_CODE, ProposeFailure, RESERVED_TOPIC_CODE,
-    gluster_event, payload_validators, reserved_topic_reason,
+    Backend, CommandResult, ProposeFailure, gluster_event, payload_validators,
+    reserved_topic_reason,
 };
+use tidings_api_types::ErrorCode;
 use tidings_event::{DEFAULT_NAMESPACE, NewEvent};
 use tidings_event_types::PayloadValidatorCache;
 use tidings_events_socket::{Accepted, EventSink, NotAccepted, Rejection, Submitted};
@@ -55,7 +56,7 @@ impl EventSink for TimelineSink {
                 // A retry could not succeed either, so this is an error of each event.
                 Err(failure @ ProposeFailure::TooLarge { .. }) => {
                     let refused = Rejection {
-                        code: failure.code().to_owned(),
+                        code: failure.code().to_string(),
                         message: failure.to_string(),
                     };
                     let answers = vec![Err(refused); count];
@@ -82,12 +83,12 @@ impl EventSink for TimelineSink {
     fn validate(&self, events: &[NewEvent<'_>]) -> Result<(), Rejection> {
         let mut topics = events.iter().map(|event| &*event.topic);
         if let Some(message) = topics.find_map(reserved_topic_reason) {
-            let code = RESERVED_TOPIC_CODE.to_owned();
+            let code = ErrorCode::TopicReserved.to_string();
             return Err(Rejection { code, message });
         }
         let validators = payload_validators(&self.backend, &self.payload_validators);
         validators.check(events).map_err(|invalid| Rejection {
-            code: INVALID_PAYLOAD_CODE.to_owned(),
+            code: ErrorCode::PayloadMisfit.to_string(),
             message: invalid.to_string(),
         })
     }
@@ -95,7 +96,7 @@ impl EventSink for TimelineSink {
 
 fn not_accepted(failure: &ProposeFailure) -> NotAccepted {
     NotAccepted {
-        code: failure.code().to_owned(),
+        code: failure.code().to_string(),
         message: failure.to_string(),
         retry_after: match failure {
             ProposeFailure::Overloaded { retry_after } => Some(*retry_after),
@@ -115,9 +116,12 @@ fn event_result(answer: CommandResult) -> Result<Accepted, Rejection> {
             code: rejection.code().to_owned(),
             message: rejection.to_string(),
         }),
-        CommandResult::Rejected { code, message } => Err(Rejection { code, message }),
+        CommandResult::Rejected { code, message } => Err(Rejection {
+            code: code.to_string(),
+            message,
+        }),
         CommandResult::Applied(other) => Err(Rejection {
-            code: "internal".to_owned(),
+            code: ErrorCode::Internal.to_string(),
             message: format!("the timeline answered {other:?} to an event"),
         }),
     }

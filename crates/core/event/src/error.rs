@@ -152,14 +152,4 @@ impl EventError {
             EventError::CloudEventVersion { .. } => "cloudevent_version",
         }
     }
-
-    /// Whether the request is rejected only because it is too large (HTTP 413).
-    pub fn is_size(&self) -> bool {
-        matches!(
-            self,
-            EventError::EventTooLarge { .. }
-                | EventError::TransactionTooLarge { .. }
-                | EventError::TooManyEvents { .. }
-        )
-    }
 }

@@ -2,16 +2,17 @@
 
 use http::StatusCode;
 use tidings_api::UpstreamFailure;
+use tidings_api_types::ErrorCode;
 use tidings_client::{ClientError, TlsFailure};
 use tidings_error_chain::error_chain;
 
 /// Codes of rejections after which the server certainly changed nothing.
-const NOTHING_CHANGED_CODES: [&str; 5] = [
-    "no_leader",
-    "stopping",
-    "overloaded",
-    "disk_full",
-    "https_required",
+const NOTHING_CHANGED_CODES: [ErrorCode; 5] = [
+    ErrorCode::NoLeader,
+    ErrorCode::Stopping,
+    ErrorCode::Overloaded,
+    ErrorCode::DiskFull,
+    ErrorCode::HttpsRequired,
 ];
 
 /// The error with its causes, and the setting that helps.
@@ -48,11 +49,11 @@ pub(crate) fn upstream_failure(error: ClientError, is_read: bool) -> UpstreamFai
         retry_after,
     } = last
         // The servers work, but none of them can check the token of a client.
-        && (!last.is_transient() || code == "issuer_unavailable")
+        && (!last.is_transient() || last.error_code() == Some(ErrorCode::IssuerUnavailable))
     {
         return UpstreamFailure::Rejected {
             status: StatusCode::from_u16(*status).unwrap_or(StatusCode::BAD_GATEWAY),
-            code: code.clone(),
+            code: code.as_str().into(),
             message: message.clone(),
             retry_after: *retry_after,
         };
@@ -60,7 +61,7 @@ pub(crate) fn upstream_failure(error: ClientError, is_read: bool) -> UpstreamFai
     if let ClientError::Gone { wanted } = last {
         return UpstreamFailure::Rejected {
             status: StatusCode::GONE,
-            code: String::from("index_gone"),
+            code: ErrorCode::IndexGone,
             message: format!(
                 "index {wanted} is no longer retained: start at the oldest or with from=snapshot"
             ),
@@ -71,7 +72,7 @@ pub(crate) fn upstream_failure(error: ClientError, is_read: bool) -> UpstreamFai
     let is_unchanged = matches!(last, ClientError::Connect { .. })
         || last.tls_failure() == Some(TlsFailure::ClientCertificate)
         || error
-            .code()
+            .error_code()
             .is_some_and(|code| NOTHING_CHANGED_CODES.contains(&code));
     match is_read || is_unchanged {
         true => UpstreamFailure::NoServer { reason },

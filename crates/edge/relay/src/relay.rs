@@ -262,7 +262,10 @@ fn command_result(answer: Answer) -> CommandResult {
     match answer {
         Answer::Outcome(outcome) => CommandResult::Applied(outcome),
         Answer::Spooled => CommandResult::Spooled,
-        Answer::Rejected { code, message } => CommandResult::Rejected { code, message },
+        Answer::Rejected { code, message } => CommandResult::Rejected {
+            code: code.into(),
+            message,
+        },
     }
 }
 

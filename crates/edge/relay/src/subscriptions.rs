@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tidings_api::{FollowRequest, FollowStart, UpstreamFailure};
+use tidings_api_types::ErrorCode;
 use tidings_client::{ClientError, EventStream, From, StreamEvent, StreamRequest};
 use tidings_event::Index;
 
@@ -171,7 +172,9 @@ impl Subscriptions {
             Ok(()) => return Ok(stream),
             Err(ClientError::Gone { .. }) if or_snapshot => From::Snapshot,
             // Nomad also continues with the newest frames.
-            Err(error) if error.code() == Some("index_ahead") && !is_strict => From::Now,
+            Err(error) if error.error_code() == Some(ErrorCode::IndexAhead) && !is_strict => {
+                From::Now
+            }
             Err(error) => return Err(upstream_failure(error, true)),
         };
         Ok(client.stream(request.clone()))

@@ -301,7 +301,6 @@ error_codes! {
         SnapshotEmpty = "snapshot_empty",
         SnapshotUnread = "snapshot_unread",
         SnapshotUnwritten = "snapshot_unwritten",
-        Stopped = "stopped",
         /// `stream.enabled` is off.
         StreamDisabled = "stream_disabled",
         TooLarge = "too_large",

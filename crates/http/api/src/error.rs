@@ -1,9 +1,9 @@
-use std::borrow::Cow;
 use std::time::Duration;
 
 use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
+use tidings_api_types::{ErrorBody, ErrorCode, ErrorDetails};
 use tidings_event::{EventError, Index};
 use tidings_timeline::Rejection;
 
@@ -25,52 +25,46 @@ const EXCERPT_CHARS_MAX: usize = 64;
 #[derive(Clone, Debug)]
 pub(crate) struct ApiError {
     pub(crate) status: StatusCode,
-    pub(crate) code: Cow<'static, str>,
-    pub(crate) message: String,
+    /// Boxed, so that results stay small.
+    pub(crate) details: Box<ErrorDetails>,
     /// How long the client should wait before it tries again. Only for temporary errors.
     pub(crate) retry_after: Option<Duration>,
     /// Why a credential was refused, if the client must not know it. Only the log has it.
     reason: Option<Box<str>>,
-    /// Boxed, so that results stay small.
-    details: Box<Map<String, Value>>,
 }
 
 impl ApiError {
-    pub(crate) fn new(
-        status: StatusCode,
-        code: impl Into<Cow<'static, str>>,
-        message: impl Into<String>,
-    ) -> ApiError {
+    /// An error with the status of its code.
+    pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> ApiError {
+        let status = code
+            .status()
+            .and_then(|status| StatusCode::from_u16(status).ok());
         ApiError {
-            status,
-            code: code.into(),
-            message: message.into(),
+            status: status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR),
+            details: Box::new(ErrorDetails::new(code, message)),
             retry_after: None,
             reason: None,
-            details: Box::default(),
         }
     }
 
-    pub(crate) fn bad_request(code: &'static str, message: impl Into<String>) -> ApiError {
-        ApiError::new(StatusCode::BAD_REQUEST, code, message)
-    }
-
     /// 503 for a condition that should soon pass.
-    pub(crate) fn unavailable(
-        code: impl Into<Cow<'static, str>>,
-        message: impl Into<String>,
-    ) -> ApiError {
-        ApiError::new(StatusCode::SERVICE_UNAVAILABLE, code, message)
-            .with_retry_after(UNAVAILABLE_RETRY)
+    pub(crate) fn unavailable(code: ErrorCode, message: impl Into<String>) -> ApiError {
+        ApiError::new(code, message).with_retry_after(UNAVAILABLE_RETRY)
     }
 
     pub(crate) fn internal(message: impl Into<String>) -> ApiError {
-        ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", message)
+        ApiError::new(ErrorCode::Internal, message)
     }
 
-    /// Adds a field for programs, next to `Code` and `Message`.
-    pub(crate) fn with(mut self, name: &str, value: impl Into<Value>) -> ApiError {
-        self.details.insert(String::from(name), value.into());
+    /// Sets a field for programs, next to `Code` and `Message`.
+    pub(crate) fn with(mut self, set: impl FnOnce(&mut ErrorDetails)) -> ApiError {
+        set(&mut self.details);
+        self
+    }
+
+    /// Replaces the status of the code.
+    pub(crate) fn with_status(mut self, status: StatusCode) -> ApiError {
+        self.status = status;
         self
     }
 
@@ -80,11 +74,11 @@ impl ApiError {
     }
 
     pub(crate) fn overloaded(message: impl Into<String>) -> ApiError {
-        ApiError::unavailable("overloaded", message)
+        ApiError::unavailable(ErrorCode::Overloaded, message)
     }
 
     pub(crate) fn is_overload(&self) -> bool {
-        self.code == "overloaded"
+        self.details.code == ErrorCode::Overloaded
     }
 
     /// All incomplete request bodies together have reached their limit.
@@ -94,7 +88,7 @@ impl ApiError {
 
     pub(crate) fn too_many_streams(limit: u64) -> ApiError {
         ApiError::unavailable(
-            "too_many_streams",
+            ErrorCode::TooManyStreams,
             format!(
                 "{limit} streams are open, which is the limit: try again later, or raise stream.streams_max"
             ),
@@ -103,24 +97,20 @@ impl ApiError {
 
     pub(crate) fn stopping() -> ApiError {
         ApiError::unavailable(
-            "stopping",
+            ErrorCode::Stopping,
             "the server is stopping: send the request again, or to another server",
         )
     }
 
     /// The caller may not do this. Hides why, as Nomad does.
     pub(crate) fn permission_denied() -> ApiError {
-        ApiError::new(
-            StatusCode::FORBIDDEN,
-            "permission_denied",
-            "Permission denied",
-        )
+        ApiError::new(ErrorCode::PermissionDenied, "Permission denied")
     }
 
     /// The caller may not do this, and may know why.
     pub(crate) fn permission_denied_with(reason: &str) -> ApiError {
         let message = format!("Permission denied: {reason}");
-        ApiError::new(StatusCode::FORBIDDEN, "permission_denied", message)
+        ApiError::new(ErrorCode::PermissionDenied, message)
     }
 
     /// Adds the reason for the log. It must not contain a secret.
@@ -131,7 +121,7 @@ impl ApiError {
 
     /// What the log says about the error.
     pub(crate) fn reason(&self) -> &str {
-        self.reason.as_deref().unwrap_or(&self.message)
+        self.reason.as_deref().unwrap_or(&self.details.message)
     }
 
     /// Whether a credential was checked and refused, rather than not checked.
@@ -141,13 +131,12 @@ impl ApiError {
 
     /// The body, or one line of it, takes too long to arrive.
     pub(crate) fn body_timeout(message: String) -> ApiError {
-        ApiError::new(StatusCode::REQUEST_TIMEOUT, "body_timeout", message)
+        ApiError::new(ErrorCode::BodyTimeout, message)
     }
 
     pub(crate) fn body_too_large(limit: usize) -> ApiError {
         ApiError::new(
-            StatusCode::PAYLOAD_TOO_LARGE,
-            "transaction_too_large",
+            ErrorCode::TransactionTooLarge,
             format!(
                 "the request's body has more than {limit} bytes: split it, or stream it as application/x-ndjson"
             ),
@@ -157,41 +146,34 @@ impl ApiError {
     /// A strict subscriber asks for an index beyond the next one: it knows another timeline, or this one from
     /// before a reset.
     pub(crate) fn index_ahead(wanted: Index, newest: Index) -> ApiError {
-        ApiError::new(
-            StatusCode::CONFLICT,
-            "index_ahead",
+        ApiError::new(ErrorCode::IndexAhead,
             format!("index {wanted} does not exist: the newest is {newest}, so the index is of another timeline or from before a reset; begin with the newest, or with from=snapshot"),
         )
-        .with("Newest", newest.get())
+        .with(|details| details.newest = Some(newest))
     }
 
     /// Retention has removed the frame.
     pub(crate) fn index_gone(wanted: Index, oldest: Index) -> ApiError {
-        ApiError::new(
-            StatusCode::GONE,
-            "index_gone",
+        ApiError::new(ErrorCode::IndexGone,
             format!("index {wanted} is no longer retained: begin with the oldest, {oldest}, or with from=snapshot"),
         )
-        .with("Oldest", oldest.get())
+        .with(|details| details.oldest = Some(oldest))
     }
 
     /// This server lacks the frame and cannot find out whether it exists.
     pub(crate) fn index_behind(wanted: Index, failure: &ReadFailure) -> ApiError {
         ApiError::unavailable(
-            "behind",
+            ErrorCode::Behind,
             format!(
                 "this server does not have index {wanted} yet and cannot check whether it exists ({failure}): try again later, or ask another server"
             ),
         )
     }
 
-    /// `{"Error":{…}}`.
+    /// `{"Error":{…}}`, with sorted keys.
     pub(crate) fn to_json(&self) -> Value {
-        let mut error = Map::new();
-        error.insert(String::from("Code"), json!(self.code));
-        error.insert(String::from("Message"), json!(self.message));
-        error.extend(Map::clone(&self.details));
-        json!({ "Error": error })
+        let error = ErrorDetails::clone(&self.details);
+        json!(ErrorBody { error })
     }
 }
 
@@ -225,33 +207,23 @@ fn set_retry_after(headers: &mut HeaderMap, wait: Option<Duration>) {
 
 impl From<EventError> for ApiError {
     fn from(error: EventError) -> ApiError {
-        let status = if error.is_size() {
-            StatusCode::PAYLOAD_TOO_LARGE
-        } else {
-            StatusCode::BAD_REQUEST
-        };
-        ApiError::new(status, error.code(), error.to_string())
+        ApiError::new(error.code().into(), error.to_string())
     }
 }
 
 impl From<Rejection> for ApiError {
     fn from(rejection: Rejection) -> ApiError {
-        let status = match rejection {
-            Rejection::NoEntry => StatusCode::NOT_FOUND,
-            Rejection::CasMismatch { .. }
-            | Rejection::PartlyDuplicate { .. }
-            | Rejection::SequenceGap { .. }
-            | Rejection::EpochTooOld { .. }
-            | Rejection::EpochInFuture { .. } => StatusCode::CONFLICT,
-            Rejection::TooManyPublishers { .. } | Rejection::TooManyRecords { .. } => {
-                StatusCode::INSUFFICIENT_STORAGE
-            }
-        };
-        let error = ApiError::new(status, rejection.code(), rejection.to_string());
+        let error = ApiError::new(rejection.code().into(), rejection.to_string());
         match rejection {
-            Rejection::CasMismatch { current, .. } => error.with("ModifyIndex", current),
-            Rejection::PartlyDuplicate { index } => error.with("Index", index.get()),
-            Rejection::SequenceGap { expected, .. } => error.with("Expected", expected),
+            Rejection::CasMismatch { current, .. } => {
+                error.with(|details| details.modify_index = Some(current))
+            }
+            Rejection::PartlyDuplicate { index } => {
+                error.with(|details| details.index = Some(index))
+            }
+            Rejection::SequenceGap { expected, .. } => {
+                error.with(|details| details.expected = Some(expected))
+            }
             Rejection::TooManyPublishers { .. } => error.with_retry_after(DISK_FULL_RETRY),
             Rejection::NoEntry
             | Rejection::EpochTooOld { .. }
@@ -263,27 +235,19 @@ impl From<Rejection> for ApiError {
 
 impl From<ProposeFailure> for ApiError {
     fn from(failure: ProposeFailure) -> ApiError {
-        let unavailable = StatusCode::SERVICE_UNAVAILABLE;
-        let (status, wait) = match failure {
-            ProposeFailure::Overloaded { retry_after } => (unavailable, Some(retry_after)),
-            ProposeFailure::DiskFull { .. } => {
-                (StatusCode::INSUFFICIENT_STORAGE, Some(DISK_FULL_RETRY))
+        let retry_after = match failure {
+            ProposeFailure::Overloaded { retry_after } => Some(retry_after),
+            ProposeFailure::DiskFull { .. } => Some(DISK_FULL_RETRY),
+            ProposeFailure::StateFull { .. } | ProposeFailure::TooLarge { .. } => None,
+            ProposeFailure::NoLeader | ProposeFailure::Unknown => Some(UNAVAILABLE_RETRY),
+            ProposeFailure::SpoolFull { .. } | ProposeFailure::SpoolFailed { .. } => {
+                Some(SPOOL_RETRY)
             }
-            ProposeFailure::StateFull { .. } => (StatusCode::INSUFFICIENT_STORAGE, None),
-            ProposeFailure::TooLarge { .. } => (StatusCode::PAYLOAD_TOO_LARGE, None),
-            ProposeFailure::NoLeader | ProposeFailure::Unknown => {
-                (unavailable, Some(UNAVAILABLE_RETRY))
-            }
-            ProposeFailure::SpoolFull { .. } => {
-                (StatusCode::INSUFFICIENT_STORAGE, Some(SPOOL_RETRY))
-            }
-            ProposeFailure::SpoolFailed { .. } => (unavailable, Some(SPOOL_RETRY)),
             ProposeFailure::Stopped => return ApiError::stopping(),
         };
-        let error = ApiError::new(status, failure.code(), failure.to_string());
-        match wait {
-            Some(wait) => error.with_retry_after(wait),
-            None => error,
+        ApiError {
+            retry_after,
+            ..ApiError::new(failure.code(), failure.to_string())
         }
     }
 }
@@ -298,13 +262,13 @@ impl From<UpstreamFailure> for ApiError {
                 retry_after,
                 ..
             } => ApiError {
+                status,
                 retry_after,
-                ..ApiError::new(status, code, message)
+                ..ApiError::new(code, message)
             },
-            UpstreamFailure::NoServer { .. } => ApiError::unavailable("no_server", message),
-            UpstreamFailure::Unknown { .. } => {
-                ApiError::new(StatusCode::GATEWAY_TIMEOUT, "outcome_unknown", message)
-            }
+            UpstreamFailure::NoServer { .. } => ApiError::unavailable(ErrorCode::NoServer, message),
+            UpstreamFailure::Unknown { .. } => ApiError::new(ErrorCode::OutcomeUnknown, message)
+                .with_status(StatusCode::GATEWAY_TIMEOUT),
         }
     }
 }
@@ -321,7 +285,7 @@ impl From<ApiError> for TextError {
     fn from(error: ApiError) -> TextError {
         TextError {
             status: error.status,
-            text: error.message,
+            text: error.details.message,
             retry_after: error.retry_after,
         }
     }

@@ -39,9 +39,9 @@ mod resources;
 mod server;
 mod shutdown;
 
-pub use access::caller::{RESERVED_TOPIC_CODE, reserved_topic_reason};
+pub use access::caller::reserved_topic_reason;
 pub use app::ApiShared;
-pub use app::payload_validation::{INVALID_PAYLOAD_CODE, payload_validators};
+pub use app::payload_validation::payload_validators;
 pub use backend::Backend;
 pub use backend::pool::{FireFailure, Pool, PoolEvent, PoolMember, RecordEvent};
 pub use backend::relay_catalog::RelayCatalog;

@@ -73,6 +73,7 @@ pub use streaming::described_event::DescribedEvent;
 pub use streaming::frame_line::FrameLine;
 pub use streaming::stream::{EventStream, StreamEvent};
 pub use streaming::stream_request::{From, StreamRequest};
+pub use tidings_api_types::ErrorCode;
 pub use tidings_event::{Description, Severity};
 pub use tls::TlsConfig;
 pub use transport::client::Client;

@@ -9,6 +9,7 @@ use std::io;
 use std::process::ExitCode;
 
 use thiserror::Error;
+use tidings_api_types::ErrorCode;
 use tidings_client::{ClientError, DEFAULT_ADDRESS, EmitError, TlsFailure};
 
 use crate::terminal::printable::printable;
@@ -146,41 +147,41 @@ pub fn hint(cause: &(dyn Error + 'static)) -> Option<String> {
         ClientError::Refused { status: 401 | 403, .. } => {
             Some("set TIDINGS_TOKEN_FILE or TIDINGS_TOKEN to a valid token with sufficient permissions".to_owned())
         }
-        ClientError::Refused { code, .. } => match code.as_str() {
-            "cas_mismatch" => Some(
+        ClientError::Refused { code, .. } => match ErrorCode::from(code.as_str()) {
+            ErrorCode::CasMismatch => Some(
                 "the entry has changed: read it with `tidings state get`, then retry with its ModifyIndex as --cas"
                     .to_owned(),
             ),
-            "disk_full" => Some(
+            ErrorCode::DiskFull => Some(
                 "free disk space on the agent's machine, or reduce its retention".to_owned(),
             ),
-            "state_full" => Some(
+            ErrorCode::StateFull => Some(
                 "`tidings state list` and `tidings state delete` free memory; `tidings status` shows how much is used"
                     .to_owned(),
             ),
-            "outcome_unknown" => Some(
+            ErrorCode::OutcomeUnknown => Some(
                 "the request may have been applied: publish again with the same --id, or check with `tidings stream`"
                     .to_owned(),
             ),
-            "spool_full" | "spool_failed" => Some(
+            ErrorCode::SpoolFull | ErrorCode::SpoolFailed => Some(
                 "the event was not stored; `tidings status` shows the agent's spool and which servers it reaches"
                     .to_owned(),
             ),
-            "servers_refused" | "change_unfinished" => Some(
+            ErrorCode::ServersRefused | ErrorCode::ChangeUnfinished => Some(
                 "`tidings server list` shows the servers and their leader".to_owned(),
             ),
-            "other_timeline" => Some(
+            ErrorCode::OtherTimeline => Some(
                 "`tidings snapshot inspect` shows the timeline of a file; --any-timeline restores it anyway"
                     .to_owned(),
             ),
-            "overloaded" | "no_leader" | "no_server" | "stopping" => {
+            ErrorCode::Overloaded | ErrorCode::NoLeader | ErrorCode::NoServer | ErrorCode::Stopping => {
                 Some("retry in a moment; `tidings status` shows the state of the agent".to_owned())
             }
-            "index_ahead" => Some(
+            ErrorCode::IndexAhead => Some(
                 "was the agent's data deleted? Start again with --from beginning or --from snapshot"
                     .to_owned(),
             ),
-            "http_404" => Some(NOT_AN_AGENT.to_owned()),
+            _ if code == "http_404" => Some(NOT_AN_AGENT.to_owned()),
             _ => None,
         },
         _ => None,

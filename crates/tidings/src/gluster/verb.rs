@@ -6,7 +6,8 @@ use anyhow::{Context as _, anyhow};
 use clap::{Args, Subcommand};
 use futures_util::future::join_all;
 use serde_json::{Map, Value, json};
-use tidings_client::{Client, ClientError};
+use tidings_api_types::ErrorCode;
+use tidings_client::Client;
 use tidings_delivery::Webhook;
 
 use crate::gluster::node::{Node, check_sync};
@@ -265,7 +266,7 @@ async fn add_webhook(client: &Client, args: &WebhookArgs) -> Result<(), Failure>
         }
         match client.put_webhook(&name, &change, true).await {
             // Another webhook has this name, for example the same URL with https.
-            Err(error) if has_error_code(&error, "webhook_exists") => {
+            Err(error) if error.error_code() == Some(ErrorCode::WebhookExists) => {
                 name = format!("{first_name}-{number}");
             }
             added => {
@@ -312,13 +313,9 @@ fn gluster_webhook(url: &str) -> Map<String, Value> {
 async fn find_webhook(client: &Client, url: &str) -> anyhow::Result<Option<String>> {
     match client.webhook(url).await {
         Ok(webhook) => Ok(webhook["Name"].as_str().map(str::to_owned)),
-        Err(error) if has_error_code(&error, "no_webhook") => Ok(None),
+        Err(error) if error.error_code() == Some(ErrorCode::NoWebhook) => Ok(None),
         Err(error) => Err(error).with_context(|| format!("cannot look up the webhook of {url}")),
     }
-}
-
-fn has_error_code(error: &ClientError, expected: &str) -> bool {
-    matches!(error.last_try(), ClientError::Refused { code, .. } if code == expected)
 }
 
 async fn status(client: &Client) -> Result<CheckResult, Failure> {

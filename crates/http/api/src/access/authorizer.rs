@@ -1,8 +1,9 @@
 use std::net::IpAddr;
 
 use http::request::Parts;
-use http::{HeaderMap, Method, StatusCode, header};
+use http::{HeaderMap, Method, header};
 use tidings_access::{Level, Permission, Right};
+use tidings_api_types::ErrorCode;
 
 use crate::access::own_page::{is_proxied_page, is_same_origin};
 use crate::config::HttpConfig;
@@ -128,15 +129,16 @@ pub(crate) enum Denied {
 
 impl From<Denied> for ApiError {
     fn from(denied: Denied) -> ApiError {
-        let forbidden = |code, message: &str| ApiError::new(StatusCode::FORBIDDEN, code, message);
         match denied {
             // The reason can be public, because the server has no token to protect.
-            Denied::ForeignHost => forbidden(
-                "host_unknown",
+            Denied::ForeignHost => ApiError::new(
+                ErrorCode::HostUnknown,
                 "the request's Host is not a name of this server: use localhost or its IP address, add the name to http.host_names, or set http.token_file",
             ),
             // The client may know the reason, because it has the application's secret.
-            Denied::Application(rejection) => forbidden("application_refused", rejection.message()),
+            Denied::Application(rejection) => {
+                ApiError::new(ErrorCode::ApplicationRefused, rejection.message())
+            }
             Denied::CrossSite => ApiError::permission_denied_with(
                 "a page of another site sent the request; if it is your own page behind a reverse proxy, let the proxy pass the Host header with its port",
             ),

@@ -11,19 +11,13 @@ use std::sync::{Arc, OnceLock};
 use std::task::Context;
 
 use axum::extract::FromRequestParts;
-use http::StatusCode;
 use http::request::Parts;
 use tidings_access::{Creator, Grants, Level, Permission, RESERVED_TOPICS, Right};
+use tidings_api_types::ErrorCode;
 use tidings_event::{DEFAULT_NAMESPACE, Filter, NewEvent, Timestamp};
 
 use crate::error::ApiError;
 use crate::shutdown::{ShutdownSignal, ShutdownWatch};
-
-/// Error code for an event of a topic that only tidings itself publishes to.
-pub const RESERVED_TOPIC_CODE: &str = "topic_reserved";
-
-/// Error code for a request that ends because its token has changed. The same request may succeed when it is sent again.
-pub(crate) const ACCESS_CHANGED_CODE: &str = "access_changed";
 
 /// The owner of a token, or the anonymous sender of a request without a token.
 #[derive(Debug, Default)]
@@ -227,7 +221,7 @@ impl Caller {
     pub(crate) fn revocation_error(&self) -> ApiError {
         match self.identity.successor.get() {
             Some(_) => ApiError::unavailable(
-                ACCESS_CHANGED_CODE,
+                ErrorCode::AccessChanged,
                 "the permissions of the token changed during the request: send it again",
             ),
             None => ApiError::permission_denied(),
@@ -255,18 +249,13 @@ pub fn reserved_topic_reason(topic: &str) -> Option<String> {
 fn check_topic(topic: &str) -> Result<(), ApiError> {
     match reserved_topic_reason(topic) {
         None => Ok(()),
-        Some(reason) => Err(ApiError::new(
-            StatusCode::FORBIDDEN,
-            RESERVED_TOPIC_CODE,
-            reason,
-        )),
+        Some(reason) => Err(ApiError::new(ErrorCode::TopicReserved, reason)),
     }
 }
 
 fn forbidden_event(permission: &str, event: &NewEvent<'_>) -> ApiError {
     ApiError::new(
-        StatusCode::FORBIDDEN,
-        "permission_denied",
+        ErrorCode::PermissionDenied,
         format!(
             "the token has no permission to {permission} the topic {:?} in the namespace {:?}: add a rule to one of its policies",
             event.topic, event.namespace

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use tidings_access::Token;
+use tidings_api_types::ErrorCode;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
@@ -77,7 +78,7 @@ pub(crate) fn check_has_state(timeline: &dyn Timeline) -> Result<(), ApiError> {
 /// Clients of all versions know that a request with this code was not executed, and send it to another server.
 fn cannot_check() -> ApiError {
     ApiError::unavailable(
-        "no_leader",
+        ErrorCode::NoLeader,
         "this server cannot check the permissions, because it has not caught up with a leader: ask another server, or retry later",
     )
 }

@@ -18,6 +18,7 @@ use axum::body::Body;
 use bytes::Bytes;
 use http::StatusCode;
 use http_body::{Body as _, Frame, SizeHint};
+use tidings_api_types::ErrorCode;
 use tidings_pacing::{Rate, RateLimiter};
 use tokio::time::{Instant, Sleep, sleep};
 use tracing::warn;
@@ -81,21 +82,21 @@ pub(crate) struct ClientSlot {
 struct OpenLimit {
     counts: fn(&LimitsByAddress) -> &OpenCounts,
     what: &'static str,
-    code: &'static str,
+    code: ErrorCode,
     setting: &'static str,
 }
 
 const CONNECTIONS: OpenLimit = OpenLimit {
     counts: |limits| &limits.connections,
     what: "connections",
-    code: "too_many_connections",
+    code: ErrorCode::TooManyConnections,
     setting: "http.connections_per_address_max",
 };
 
 const STREAMS: OpenLimit = OpenLimit {
     counts: |limits| &limits.streams,
     what: "streams",
-    code: "too_many_streams",
+    code: ErrorCode::TooManyStreams,
     setting: "stream.streams_per_client_max",
 };
 
@@ -185,7 +186,7 @@ impl LimitsByAddress {
             );
         }
         Err(ApiError::unavailable(
-            limit.code,
+            limit.code.clone(),
             format!(
                 "you have {max} open {what}, which is the limit: close some, or raise {setting}"
             ),
@@ -251,8 +252,7 @@ impl LimitsByAddress {
             let message = format!(
                 "you send more than {max} {unit} per second, which is the limit: send them more slowly, or raise {setting}"
             );
-            let status = StatusCode::TOO_MANY_REQUESTS;
-            return Err(ApiError::new(status, "too_many_requests", message).with_retry_after(wait));
+            return Err(ApiError::new(ErrorCode::TooManyRequests, message).with_retry_after(wait));
         }
         if let Some(max) = requests_max {
             rates.requests.record(1, rate(max), now);
@@ -434,7 +434,12 @@ mod tests {
         let _second = limits.connect(peer(1), &config).unwrap();
         let error = limits.connect(peer(1), &config).unwrap_err();
         assert_eq!(error.status, StatusCode::SERVICE_UNAVAILABLE);
-        assert!(error.message.contains("http.connections_per_address_max"));
+        assert!(
+            error
+                .details
+                .message
+                .contains("http.connections_per_address_max")
+        );
         assert_eq!(limits.connections_rejected(), 1);
         let other = limits.connect(peer(2), &config).unwrap();
         drop(first);
@@ -473,8 +478,13 @@ mod tests {
         let open = |accessor| limits.open_stream(Caller::new(accessor, Some(&peer(1))), &config);
         let _open = [open("a").unwrap(), open("a").unwrap()];
         let error = open("a").unwrap_err();
-        assert_eq!(error.code, "too_many_streams");
-        assert!(error.message.contains("stream.streams_per_client_max"));
+        assert_eq!(error.details.code, ErrorCode::TooManyStreams);
+        assert!(
+            error
+                .details
+                .message
+                .contains("stream.streams_per_client_max")
+        );
         assert_eq!(limits.streams_rejected(), 1);
         open("b").unwrap();
         // Without a token, the address counts.
@@ -497,7 +507,12 @@ mod tests {
         let error = limits.admit(&token, &config).unwrap_err();
         assert_eq!(error.status, StatusCode::TOO_MANY_REQUESTS);
         assert_eq!(error.retry_after, Some(Duration::from_millis(100)));
-        assert!(error.message.contains("http.requests_per_second_max"));
+        assert!(
+            error
+                .details
+                .message
+                .contains("http.requests_per_second_max")
+        );
         tokio::time::advance(Duration::from_millis(500)).await;
         assert_eq!(admitted(&token), 5);
         assert_eq!(limits.requests_rejected.get(), 4);

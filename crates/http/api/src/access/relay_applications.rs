@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use futures_util::stream::{self, StreamExt as _};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use tidings_api_types::ErrorCode;
 
 use crate::access::app_token::AppToken;
 use crate::access::application::{POLICIES_PARAMETER, RECORD_PREFIX, Role, TokenCheck};
@@ -90,7 +91,7 @@ async fn check(
 ) -> Result<TokenCheck, UpstreamFailure> {
     let id = utf8_percent_encode(id, NON_ALPHANUMERIC);
     let target = format!("/v1/apps/{id}/check?{POLICIES_PARAMETER}=true");
-    request_check(upstream, target, presented, "application_unchecked").await
+    request_check(upstream, target, presented, ErrorCode::ApplicationUnchecked).await
 }
 
 fn with_role(id: &str, role: Role) -> Identity {

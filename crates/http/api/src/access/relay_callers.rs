@@ -9,6 +9,7 @@ use futures_util::stream::{self, StreamExt as _};
 use http::{HeaderMap, Method, StatusCode};
 use serde::de::DeserializeOwned;
 use sha2::{Digest as _, Sha256};
+use tidings_api_types::ErrorCode;
 use tidings_event::Timestamp;
 use tokio::time::Instant;
 
@@ -122,8 +123,13 @@ impl RelayCallers {
         presented: Bytes,
     ) -> Result<Option<Arc<Identity>>, UpstreamFailure> {
         let (asked, target) = (Instant::now(), self.target.clone());
-        let answer: Option<CheckedCaller> =
-            request_check(&**upstream, target, presented.clone(), "token_unchecked").await?;
+        let answer: Option<CheckedCaller> = request_check(
+            &**upstream,
+            target,
+            presented.clone(),
+            ErrorCode::TokenUnchecked,
+        )
+        .await?;
         let mut known = self.lock();
         // Requests that arrive together all ask, and the answers have any order.
         let previous = known.get(&hash);
@@ -164,7 +170,7 @@ pub(crate) async fn request_check<T: DeserializeOwned>(
     upstream: &dyn Upstream,
     target: String,
     presented: Bytes,
-    code: &'static str,
+    code: ErrorCode,
 ) -> Result<T, UpstreamFailure> {
     let request = ForwardRequest {
         method: Method::POST,
@@ -175,7 +181,7 @@ pub(crate) async fn request_check<T: DeserializeOwned>(
     let mut response = upstream.forward(request).await?;
     let rejected = |message: &str| UpstreamFailure::Rejected {
         status: StatusCode::BAD_GATEWAY,
-        code: code.to_owned(),
+        code: code.clone(),
         message: message.to_owned(),
         retry_after: None,
     };

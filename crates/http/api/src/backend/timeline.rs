@@ -3,6 +3,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use thiserror::Error;
+use tidings_api_types::ErrorCode;
 use tidings_event::Index;
 use tidings_raft::{RestoreScope, Restored, SaveHistory, SnapshotFileError, SnapshotInfo};
 use tidings_timeline::{Broker, EncodedCommands, Outcome, StateView};
@@ -28,7 +29,7 @@ pub enum CommandResult {
     /// A server rejected it as invalid.
     Rejected {
         /// `Code` of the error.
-        code: String,
+        code: ErrorCode,
         /// `Message` of the error.
         message: String,
     },
@@ -173,17 +174,17 @@ pub enum ProposeFailure {
 
 impl ProposeFailure {
     /// The error code for programs.
-    pub fn code(&self) -> &'static str {
+    pub fn code(&self) -> ErrorCode {
         match self {
-            ProposeFailure::Overloaded { .. } => "overloaded",
-            ProposeFailure::DiskFull { .. } => "disk_full",
-            ProposeFailure::StateFull { .. } => "state_full",
-            ProposeFailure::TooLarge { .. } => "transaction_too_large",
-            ProposeFailure::NoLeader => "no_leader",
-            ProposeFailure::SpoolFull { .. } => "spool_full",
-            ProposeFailure::SpoolFailed { .. } => "spool_failed",
-            ProposeFailure::Stopped => "stopping",
-            ProposeFailure::Unknown => "outcome_unknown",
+            ProposeFailure::Overloaded { .. } => ErrorCode::Overloaded,
+            ProposeFailure::DiskFull { .. } => ErrorCode::DiskFull,
+            ProposeFailure::StateFull { .. } => ErrorCode::StateFull,
+            ProposeFailure::TooLarge { .. } => ErrorCode::TransactionTooLarge,
+            ProposeFailure::NoLeader => ErrorCode::NoLeader,
+            ProposeFailure::SpoolFull { .. } => ErrorCode::SpoolFull,
+            ProposeFailure::SpoolFailed { .. } => ErrorCode::SpoolFailed,
+            ProposeFailure::Stopped => ErrorCode::Stopping,
+            ProposeFailure::Unknown => ErrorCode::OutcomeUnknown,
         }
     }
 }

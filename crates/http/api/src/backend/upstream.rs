@@ -16,6 +16,7 @@ use futures_util::stream::BoxStream;
 use http::{HeaderMap, Method, StatusCode};
 use serde_json::Value;
 use thiserror::Error;
+use tidings_api_types::ErrorCode;
 use tidings_event::{Filter, Index};
 use tidings_timeline::{EncodedCommands, TimelineId};
 
@@ -166,7 +167,7 @@ pub enum UpstreamFailure {
         /// Status of the response.
         status: StatusCode,
         /// `Code` of the error.
-        code: String,
+        code: ErrorCode,
         /// `Message` of the error.
         message: String,
         /// How long to wait before another attempt, if the server named a time.

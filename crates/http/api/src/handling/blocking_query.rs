@@ -2,6 +2,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use tidings_api_types::ErrorCode;
 use tidings_event::{EventView, Filter, FrameView, Index};
 use tidings_go_format::GoDuration;
 use tidings_timeline::StateView;
@@ -36,7 +37,7 @@ impl BlockingQuery {
             None => wait_max,
             Some(text) => {
                 let wait = text.parse::<GoDuration>();
-                wait.map_err(|_| ApiError::bad_request("wait_invalid", "Invalid wait time"))?
+                wait.map_err(|_| ApiError::new(ErrorCode::WaitInvalid, "Invalid wait time"))?
                     .0
             }
         };
@@ -44,7 +45,7 @@ impl BlockingQuery {
             None => 0,
             Some(text) => text
                 .parse()
-                .map_err(|_| ApiError::bad_request("index_invalid", "Invalid index"))?,
+                .map_err(|_| ApiError::new(ErrorCode::IndexInvalid, "Invalid index"))?,
         };
         let wait = if wait.is_zero() {
             wait_max

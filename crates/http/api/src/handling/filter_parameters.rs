@@ -1,5 +1,6 @@
 //! The parameters `topic`, `namespace`, `severity`, `filter` and `search`, which select events, and `summary`.
 
+use tidings_api_types::ErrorCode;
 use tidings_event::{Expression, ExpressionError, Filter, NamespaceSet, Severity, TopicSet};
 
 use crate::access::caller::Caller;
@@ -14,8 +15,8 @@ pub(crate) fn parse_topics(
 ) -> Result<TopicSet, ApiError> {
     let topics: Vec<&str> = query.all("topic").collect();
     if topics.len() > topics_max {
-        return Err(ApiError::bad_request(
-            "too_many_topics",
+        return Err(ApiError::new(
+            ErrorCode::TooManyTopics,
             format!(
                 "the request names {} topics: at most {topics_max} are allowed",
                 topics.len()
@@ -46,10 +47,10 @@ pub(crate) async fn compile_filter(
         .map_err(|_| ApiError::internal("the filter could not be compiled"))?
         .map_err(|error| {
             let code = match error {
-                ExpressionError::Search(_) => "search_invalid",
-                _ => "filter_invalid",
+                ExpressionError::Search(_) => ErrorCode::SearchInvalid,
+                _ => ErrorCode::FilterInvalid,
             };
-            ApiError::bad_request(code, error.to_string())
+            ApiError::new(code, error.to_string())
         })
 }
 
@@ -60,7 +61,7 @@ pub(crate) fn parse_severity(query: &QueryParameters<'_>) -> Result<Severity, Ap
         .map(str::parse::<Severity>)
         .transpose();
     let severity =
-        severity.map_err(|error| ApiError::bad_request("severity_invalid", error.to_string()))?;
+        severity.map_err(|error| ApiError::new(ErrorCode::SeverityInvalid, error.to_string()))?;
     Ok(severity.unwrap_or_default())
 }
 
@@ -68,7 +69,7 @@ pub(crate) fn parse_severity(query: &QueryParameters<'_>) -> Result<Severity, Ap
 pub(crate) fn wants_summaries(query: &QueryParameters<'_>) -> Result<bool, ApiError> {
     query.flag("summary").map_err(|value| {
         let message = format!("summary={} is neither true nor false", excerpt(value));
-        ApiError::bad_request("summary_invalid", message)
+        ApiError::new(ErrorCode::SummaryInvalid, message)
     })
 }
 

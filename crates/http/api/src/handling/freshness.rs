@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::response::Response;
 use http::HeaderValue;
+use tidings_api_types::ErrorCode;
 use tidings_event::Index;
 use tidings_timeline::StateView;
 
@@ -33,17 +34,17 @@ impl Freshness {
         let flag = |name: &str, code| match query.first(name) {
             None | Some("false") => Ok(false),
             Some("" | "true") => Ok(true),
-            Some(_) => Err(ApiError::bad_request(
+            Some(_) => Err(ApiError::new(
                 code,
                 format!("Expect `true` or `false` for `{name}` query string parameter"),
             )),
         };
         match (
-            flag("stale", "stale_invalid")?,
-            flag("consistent", "consistent_invalid")?,
+            flag("stale", ErrorCode::StaleInvalid)?,
+            flag("consistent", ErrorCode::ConsistentInvalid)?,
         ) {
-            (true, true) => Err(ApiError::bad_request(
-                "stale_and_consistent",
+            (true, true) => Err(ApiError::new(
+                ErrorCode::StaleAndConsistent,
                 "stale and consistent exclude each other: use one of them",
             )),
             (true, false) => Ok(Freshness::Stale),
@@ -58,14 +59,14 @@ impl Freshness {
             Freshness::Stale => Ok(()),
             Freshness::WithLeader if app.timeline.has_leader() => Ok(()),
             Freshness::WithLeader => Err(ApiError::unavailable(
-                "no_leader",
+                ErrorCode::NoLeader,
                 "no leader is known, so this server's state may be outdated: retry later, or read it with stale=true",
             )),
             Freshness::Consistent => app
                 .timeline
                 .read_barrier()
                 .await
-                .map_err(|failure| ApiError::unavailable("no_leader", failure.message)),
+                .map_err(|failure| ApiError::unavailable(ErrorCode::NoLeader, failure.message)),
         }
     }
 }
@@ -76,7 +77,7 @@ pub(crate) fn check_has_history(app: &ServerApp) -> Result<(), ApiError> {
     match app.state().timeline.is_some() || app.timeline.has_leader() {
         true => Ok(()),
         false => Err(ApiError::unavailable(
-            "no_leader",
+            ErrorCode::NoLeader,
             "this server has not received the timeline yet: ask another server, or retry later",
         )),
     }

@@ -12,6 +12,7 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use futures_util::stream::{self, StreamExt as _};
 use http::{HeaderValue, header};
 use serde_json::Value;
+use tidings_api_types::ErrorCode;
 use tidings_timeline::StateView;
 
 use crate::app::ServerApp;
@@ -58,8 +59,8 @@ impl ItemList {
         let query = QueryParameters::parse(query);
         let per_page = query.get("per_page").map(str::parse::<i32>).transpose();
         let per_page = per_page.map_err(|_| {
-            ApiError::bad_request(
-                "per_page_invalid",
+            ApiError::new(
+                ErrorCode::PerPageInvalid,
                 "Expect a number for `per_page` query string parameter",
             )
         })?;
@@ -67,8 +68,7 @@ impl ItemList {
         let token = BASE64_URL_SAFE_NO_PAD.decode(query.get("next_token").unwrap_or_default());
         let first = token.ok().and_then(|name| String::from_utf8(name).ok());
         let first = first.ok_or_else(|| {
-            ApiError::bad_request(
-                "next_token_invalid",
+            ApiError::new(ErrorCode::NextTokenInvalid,
                 "invalid next_token: use the X-Nomad-NextToken header of the previous page, unchanged",
             )
         })?;

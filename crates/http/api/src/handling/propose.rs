@@ -1,3 +1,4 @@
+use tidings_api_types::ErrorCode;
 use tidings_raft::LeaderWait;
 use tidings_timeline::{CommandGroup, Outcome, RecordChange, Rejection};
 use tokio::time::Instant;
@@ -47,7 +48,7 @@ pub(crate) async fn change_record(
     app: &App,
     name: &str,
     value: Option<&[u8]>,
-    invalid: &'static str,
+    invalid: ErrorCode,
 ) -> Result<bool, ApiError> {
     change_records(app, &[(name, value)], invalid).await
 }
@@ -56,13 +57,13 @@ pub(crate) async fn change_record(
 pub(crate) async fn change_records(
     app: &App,
     changes: &[(&str, Option<&[u8]>)],
-    invalid: &'static str,
+    invalid: ErrorCode,
 ) -> Result<bool, ApiError> {
     let mut group = CommandGroup::new();
     for &(name, value) in changes {
         group
             .change_record(RecordChange { name, cas: None }, value)
-            .map_err(|error| ApiError::bad_request(invalid, error.to_string()))?;
+            .map_err(|error| ApiError::new(invalid.clone(), error.to_string()))?;
     }
     let mut results = propose(app, group).await?.into_iter();
     changes

@@ -1,6 +1,6 @@
 //! Parameters that are an index or a time, and the errors of questions about them.
 
-use http::StatusCode;
+use tidings_api_types::ErrorCode;
 use tidings_event::{DigestFilter, FrameView, Index};
 use tidings_history::{Moment, MomentError, Past, UnknownVersion};
 use tidings_timeline::EntryName;
@@ -24,7 +24,7 @@ pub(crate) fn parse_moment(
     let index = text.parse().map_err(|_| {
         let message =
             format!("{name} is neither an index nor a time: use, for example, 4711 or 2h");
-        ApiError::bad_request("moment_invalid", message)
+        ApiError::new(ErrorCode::MomentInvalid, message)
     })?;
     Ok(Some(Moment::Index(Index(index))))
 }
@@ -41,7 +41,7 @@ pub(crate) fn history_too_short(what: &str, past: &Past) -> ApiError {
         "{what}: the history begins with index {oldest}{}; use a later index or time",
         time.unwrap_or_default()
     );
-    ApiError::new(StatusCode::GONE, "history_too_short", message).with("Oldest", oldest.get())
+    ApiError::new(ErrorCode::HistoryTooShort, message).with(|details| details.oldest = Some(oldest))
 }
 
 /// Converts the error of a question about a moment. Blocks.
@@ -49,13 +49,12 @@ pub(crate) fn moment_error(error: MomentError, past: &Past) -> ApiError {
     match error {
         MomentError::TooShort { .. } => history_too_short("that is too long ago", past),
         MomentError::Ahead { newest, .. } => {
-            ApiError::new(StatusCode::CONFLICT, "index_ahead", error.to_string())
-                .with("Newest", newest.get())
+            ApiError::new(ErrorCode::IndexAhead, error.to_string())
+                .with(|details| details.newest = Some(newest))
         }
         // Clients would repeat the question after a 503.
         MomentError::TimeLimit => ApiError::new(
-            StatusCode::UNPROCESSABLE_ENTITY,
-            "time_limit",
+            ErrorCode::TimeLimit,
             "the question has reached its time limit: ask about a later moment or a single key, or raise its timeout to at most 5m",
         ),
         MomentError::History(error) => error.into(),
@@ -78,8 +77,8 @@ pub(crate) fn unknown_version(name: &EntryName, reason: UnknownVersion, past: &P
             let message = format!(
                 "{what}: the event at index {index} is from an earlier version of tidings, which did not record whether it changed the entry or was only published; read that event in the history"
             );
-            ApiError::new(StatusCode::CONFLICT, "history_ambiguous", message)
-                .with("Index", index.get())
+            ApiError::new(ErrorCode::HistoryAmbiguous, message)
+                .with(|details| details.index = Some(index))
         }
     }
 }

@@ -1,16 +1,23 @@
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, StatusCode, header};
-use serde_json::Value;
+use serde::Serialize;
 use tidings_timeline::TimelineId;
+
+use crate::error::ApiError;
 
 /// The ID of the timeline. A client that resumes and finds another ID has to start again, because its
 /// indexes belong to the previous timeline.
 const TIMELINE_HEADER: &str = "x-tidings-timeline";
 
-/// A 200 response with this JSON and a newline.
-pub(crate) fn json_response(value: &Value) -> Response {
-    json_text_response(format!("{value}\n"))
+/// A 200 response with this JSON, with sorted keys, and a newline.
+pub(crate) fn json_response(value: &impl Serialize) -> Response {
+    match serde_json::to_value(value) {
+        Ok(value) => json_text_response(format!("{value}\n")),
+        Err(error) => {
+            ApiError::internal(format!("cannot serialize the response: {error}")).into_response()
+        }
+    }
 }
 
 /// A 200 response with JSON that is serialized already.

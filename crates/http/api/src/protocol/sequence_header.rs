@@ -1,6 +1,7 @@
 //! The header with which a publisher numbers its transactions, so that none is lost or published twice.
 
 use http::HeaderMap;
+use tidings_api_types::ErrorCode;
 use tidings_timeline::SequenceNumber;
 use ulid::{ULID_LEN, Ulid};
 
@@ -21,8 +22,7 @@ pub(crate) fn parse_sequence_header(
     };
     let parsed = value.to_str().ok().and_then(parse);
     parsed.map(Some).ok_or_else(|| {
-        ApiError::bad_request(
-            "sender_invalid",
+        ApiError::new(ErrorCode::SenderInvalid,
             "X-Tidings-Sender is not ID EPOCH FIRST: use a ULID, the microseconds since 1970 at which the epoch began, and the number of the first transaction, counted from 1",
         )
     })
@@ -83,7 +83,7 @@ mod tests {
             "00000000000000000000000007 3 99999999999999999999",
         ] {
             let error = parse_sequence_header(&headers(wrong)).unwrap_err();
-            assert_eq!(error.code, "sender_invalid", "{wrong}");
+            assert_eq!(error.details.code, ErrorCode::SenderInvalid, "{wrong}");
         }
     }
 }

@@ -8,6 +8,7 @@ use std::time::SystemTime;
 
 use jiff::fmt::temporal::DateTimeParser;
 use jiff::tz::TimeZone;
+use tidings_api_types::ErrorCode;
 use tidings_event::Timestamp;
 use tidings_typed_time::{TypedTime, resolve_range};
 
@@ -31,7 +32,7 @@ pub(crate) fn parse_time_range(query: &QueryParameters<'_>) -> Result<Range<Time
     let (since, until) = (parse_typed(query, "since")?, parse_typed(query, "until")?);
     let zone = parse_zone(query, &[since, until])?;
     let (since, until) = resolve_range(since, until, parse_now(query)?, &zone)
-        .map_err(|error| ApiError::bad_request("range_invalid", error.to_string()))?;
+        .map_err(|error| ApiError::new(ErrorCode::RangeInvalid, error.to_string()))?;
     Ok(since.unwrap_or(Timestamp::MIN)..until.unwrap_or(Timestamp::MAX))
 }
 
@@ -39,7 +40,7 @@ fn parse_typed(query: &QueryParameters<'_>, name: &str) -> Result<Option<TypedTi
     let parse = |text: &str| {
         text.parse::<TypedTime>().map_err(|error| {
             let message = format!("{name}={}: {error}", excerpt(text));
-            ApiError::bad_request("time_invalid", message)
+            ApiError::new(ErrorCode::TimeInvalid, message)
         })
     };
     query.get(name).map(parse).transpose()
@@ -50,7 +51,7 @@ fn parse_now(query: &QueryParameters<'_>) -> Result<Timestamp, ApiError> {
         None => Ok(SystemTime::now().into()),
         Some(text) => text
             .parse()
-            .map_err(|error| ApiError::bad_request("time_invalid", format!("now: {error}"))),
+            .map_err(|error| ApiError::new(ErrorCode::TimeInvalid, format!("now: {error}"))),
     }
 }
 
@@ -65,8 +66,7 @@ fn parse_zone(
     };
     // Reads names and offsets, but also rules in the format of POSIX.
     DateTimeParser::new().parse_time_zone(text).map_err(|_| {
-        ApiError::bad_request(
-            "time_invalid",
+        ApiError::new(ErrorCode::TimeInvalid,
             format!(
                 "tz={} is not in the server's database of time zones: use a name such as Europe/Berlin, or an offset such as -05:00 or %2B05:30, or install tzdata on the server",
                 excerpt(text)

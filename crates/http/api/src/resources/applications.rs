@@ -4,11 +4,11 @@ use axum::body::Body;
 use axum::extract::{Path, Request};
 use axum::response::Response;
 use bytes::Bytes;
-use http::StatusCode;
 use http::request::Parts;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::Arc;
+use tidings_api_types::ErrorCode;
 use tidings_timeline::StateView;
 use tracing::info;
 
@@ -157,7 +157,7 @@ pub(crate) async fn put(
     Path(id): Path<String>,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let invalid = |message: String| ApiError::bad_request("application_invalid", message);
+    let invalid = |message: String| ApiError::new(ErrorCode::ApplicationInvalid, message);
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.@".contains(&byte);
     if !(1..=ID_BYTES_MAX).contains(&id.len()) || !id.bytes().all(is_allowed) {
         return Err(invalid(format!(
@@ -221,8 +221,7 @@ pub(crate) async fn put(
 pub(crate) async fn delete(app: ServerApp, Path(id): Path<String>) -> Result<Response, ApiError> {
     if !write(&app, &id, None).await? {
         return Err(ApiError::new(
-            StatusCode::NOT_FOUND,
-            "no_application",
+            ErrorCode::NoApplication,
             format!("there is no application {id:?}: tidings app list shows all"),
         ));
     }
@@ -232,5 +231,5 @@ pub(crate) async fn delete(app: ServerApp, Path(id): Path<String>) -> Result<Res
 
 async fn write(app: &App, id: &str, value: Option<&[u8]>) -> Result<bool, ApiError> {
     let name = format!("{RECORD_PREFIX}{id}");
-    change_record(app, &name, value, "application_invalid").await
+    change_record(app, &name, value, ErrorCode::ApplicationInvalid).await
 }

@@ -8,6 +8,7 @@ use axum::response::Response;
 use http::{HeaderMap, Method, StatusCode};
 use serde_json::json;
 use serde_json::value::to_raw_value;
+use tidings_api_types::ErrorCode;
 use tidings_event::{NewEvent, Timestamp};
 use tidings_timeline::CommandGroup;
 use tokio::time::timeout;
@@ -63,7 +64,9 @@ async fn store(app: &App, entry: &AuditEntry) {
         return;
     }
     let stored = match &app.backend {
-        Backend::Server(_) => publish(app, entry).await.map_err(|error| error.message),
+        Backend::Server(_) => publish(app, entry)
+            .await
+            .map_err(|error| error.details.message),
         Backend::Relay(upstream) => report(&**upstream, entry).await,
     };
     if let Err(reason) = stored {
@@ -89,7 +92,7 @@ pub(crate) async fn record_denied(
     let relay = json!({ "Accessor": caller.identity().accessor, "Address": address_of(&request) });
     let body = read_body(&app, request.into_body(), REPORT_BYTES_MAX).await?;
     let mut entry: AuditEntry = serde_json::from_slice(&body)
-        .map_err(|error| ApiError::bad_request("report_invalid", error.to_string()))?;
+        .map_err(|error| ApiError::new(ErrorCode::ReportInvalid, error.to_string()))?;
     entry.relay = Some(relay);
     // A server without a token has no audit log.
     if app.authorizer.requires_token() {

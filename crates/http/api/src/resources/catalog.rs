@@ -2,8 +2,8 @@
 
 use axum::extract::{Path, RawQuery, Request};
 use axum::response::Response;
-use http::StatusCode;
 use serde_json::{Value, json};
+use tidings_api_types::ErrorCode;
 use tidings_event::{NewEvent, OwnedNewEvent};
 use tidings_event_types::{
     RegisterTypeError, RegisteredType, TYPES_MAX, registered_type_records, registered_types_from,
@@ -29,7 +29,7 @@ pub(crate) async fn list(app: ServerApp, RawQuery(query): RawQuery) -> Result<Re
     let is_checked = parameters.first("checked") == Some("true");
     let with_rules = parameters.flag("rules").map_err(|value| {
         let message = format!("rules={} is neither true nor false", excerpt(value));
-        ApiError::bad_request("flag_invalid", message)
+        ApiError::new(ErrorCode::FlagInvalid, message)
     })?;
     let gluster = || Catalog::get().iter().collect::<Vec<_>>();
     let list = ItemList {
@@ -84,14 +84,14 @@ pub(crate) async fn put(
 ) -> Result<Response, ApiError> {
     let body = read_body(&app, request.into_body(), app.config.publish.body_bytes).await?;
     let given: RegisteredType = serde_json::from_slice(&body)
-        .map_err(|error| ApiError::bad_request("type_invalid", error.to_string()))?;
+        .map_err(|error| ApiError::new(ErrorCode::TypeInvalid, error.to_string()))?;
     for (field, in_body, in_path) in [
         ("Topic", &given.topic, &topic),
         ("Type", &given.r#type, &r#type),
     ] {
         if !in_body.is_empty() && in_body != in_path {
-            return Err(ApiError::bad_request(
-                "type_invalid",
+            return Err(ApiError::new(
+                ErrorCode::TypeInvalid,
                 format!(
                     "{field} in the body differs from the path: correct one of them, or remove the field"
                 ),
@@ -144,7 +144,7 @@ async fn change(
         (&*rules_record_name(topic, r#type), rules),
         (&*type_record_name(topic, r#type), record),
     ];
-    let is_changed = change_records(app, &changes, "type_invalid").await?;
+    let is_changed = change_records(app, &changes, ErrorCode::TypeInvalid).await?;
     if is_changed {
         read_latest_state(app).await?;
     }
@@ -153,8 +153,7 @@ async fn change(
 
 fn not_registered(topic: &str, r#type: &str) -> ApiError {
     ApiError::new(
-        StatusCode::NOT_FOUND,
-        "no_type",
+        ErrorCode::NoType,
         format!(
             "the type {type:?} of topic {topic:?} is not registered: GET /v1/catalog lists all types"
         ),
@@ -163,13 +162,13 @@ fn not_registered(topic: &str, r#type: &str) -> ApiError {
 
 impl From<RegisterTypeError> for ApiError {
     fn from(error: RegisterTypeError) -> ApiError {
-        let (status, code) = match error {
-            RegisterTypeError::Schema { .. } => (StatusCode::BAD_REQUEST, "schema_invalid"),
-            RegisterTypeError::Rules(_) => (StatusCode::BAD_REQUEST, "rules_invalid"),
-            RegisterTypeError::NothingToCheck => (StatusCode::BAD_REQUEST, "schema_missing"),
-            RegisterTypeError::TooLarge { .. } => (StatusCode::PAYLOAD_TOO_LARGE, "type_too_large"),
-            RegisterTypeError::TooMany => (StatusCode::INSUFFICIENT_STORAGE, "too_many_types"),
+        let code = match error {
+            RegisterTypeError::Schema { .. } => ErrorCode::SchemaInvalid,
+            RegisterTypeError::Rules(_) => ErrorCode::RulesInvalid,
+            RegisterTypeError::NothingToCheck => ErrorCode::SchemaMissing,
+            RegisterTypeError::TooLarge { .. } => ErrorCode::TypeTooLarge,
+            RegisterTypeError::TooMany => ErrorCode::TooManyTypes,
         };
-        ApiError::new(status, code, error.to_string())
+        ApiError::new(code, error.to_string())
     }
 }

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use axum::extract::{Path, Request};
 use axum::response::Response;
-use http::StatusCode;
 use serde_json::{Value, json};
 use tidings_access::{ISSUER_PREFIX, ISSUERS_MAX, Issuer};
+use tidings_api_types::ErrorCode;
 use tidings_delivery::OutgoingProxy;
 use tokio::time::timeout;
 use tracing::info;
@@ -49,7 +49,7 @@ pub(crate) async fn put(
     Path(name): Path<String>,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let invalid = |message: String| ApiError::bad_request("issuer_invalid", message);
+    let invalid = |message: String| ApiError::new(ErrorCode::IssuerInvalid, message);
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     if !(1..=NAME_BYTES_MAX).contains(&name.len()) || !name.bytes().all(is_allowed) {
         return Err(invalid(format!(
@@ -76,7 +76,7 @@ pub(crate) async fn put(
     let record =
         serde_json::to_vec(&issuer).map_err(|error| ApiError::internal(error.to_string()))?;
     let record_name = format!("{ISSUER_PREFIX}{name}");
-    change_record(&app, &record_name, Some(&record), "issuer_invalid").await?;
+    change_record(&app, &record_name, Some(&record), ErrorCode::IssuerInvalid).await?;
     info!(issuer = name, "added or changed an issuer of tokens");
     let mut description = describe(&name, &issuer);
     warn_if_unguarded(&app, &mut description);
@@ -124,7 +124,7 @@ async fn check_keys(
 /// `DELETE /v1/issuers/{name}`.
 pub(crate) async fn delete(app: ServerApp, Path(name): Path<String>) -> Result<Response, ApiError> {
     let record = format!("{ISSUER_PREFIX}{name}");
-    if !change_record(&app, &record, None, "issuer_invalid").await? {
+    if !change_record(&app, &record, None, ErrorCode::IssuerInvalid).await? {
         return Err(no_issuer(&name));
     }
     info!(issuer = name, "deleted an issuer of tokens");
@@ -133,8 +133,7 @@ pub(crate) async fn delete(app: ServerApp, Path(name): Path<String>) -> Result<R
 
 fn no_issuer(name: &str) -> ApiError {
     ApiError::new(
-        StatusCode::NOT_FOUND,
-        "no_issuer",
+        ErrorCode::NoIssuer,
         format!("there is no issuer {name:?}: tidings issuer list shows all"),
     )
 }

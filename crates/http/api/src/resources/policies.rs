@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use tidings_access::{
     POLICIES_MAX, POLICY_PREFIX, Policy, Rights, find_policy, is_built_in, policy_record,
 };
+use tidings_api_types::ErrorCode;
 use tidings_timeline::StateView;
 use tracing::info;
 
@@ -45,7 +46,7 @@ pub(crate) async fn put(
     Path(name): Path<String>,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let invalid = |message: String| ApiError::bad_request("policy_invalid", message);
+    let invalid = |message: String| ApiError::new(ErrorCode::PolicyInvalid, message);
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     if !(1..=NAME_BYTES_MAX).contains(&name.len()) || !name.bytes().all(is_allowed) {
         return Err(invalid(format!(
@@ -75,7 +76,13 @@ pub(crate) async fn put(
     }
     let record =
         serde_json::to_vec(&policy).map_err(|error| ApiError::internal(error.to_string()))?;
-    change_record(&app, &policy_record(&name), Some(&record), "policy_invalid").await?;
+    change_record(
+        &app,
+        &policy_record(&name),
+        Some(&record),
+        ErrorCode::PolicyInvalid,
+    )
+    .await?;
     info!(policy = name, "added or changed a policy");
     let mut description = describe(&name, &policy);
     warn_if_unguarded(&app, &mut description);
@@ -100,12 +107,12 @@ pub(crate) fn warn_if_unguarded(app: &App, response: &mut Value) {
 /// `DELETE /v1/policies/{name}`.
 pub(crate) async fn delete(app: ServerApp, Path(name): Path<String>) -> Result<Response, ApiError> {
     if is_built_in(&name) {
-        return Err(ApiError::bad_request(
-            "policy_invalid",
+        return Err(ApiError::new(
+            ErrorCode::PolicyInvalid,
             format!("the policy {name} is built in and cannot be deleted"),
         ));
     }
-    if !change_record(&app, &policy_record(&name), None, "policy_invalid").await? {
+    if !change_record(&app, &policy_record(&name), None, ErrorCode::PolicyInvalid).await? {
         return Err(no_policy(&name));
     }
     info!(policy = name, "deleted a policy");
@@ -122,12 +129,15 @@ pub(crate) fn check_policies(view: &StateView, policies: &[String]) -> Result<()
         .find(|name| find_policy(view, name).is_none())
     {
         None => Ok(()),
-        Some(name) => Err(ApiError::bad_request("no_policy", missing(name))),
+        Some(name) => {
+            Err(ApiError::new(ErrorCode::NoPolicy, missing(name))
+                .with_status(StatusCode::BAD_REQUEST))
+        }
     }
 }
 
 fn no_policy(name: &str) -> ApiError {
-    ApiError::new(StatusCode::NOT_FOUND, "no_policy", missing(name))
+    ApiError::new(ErrorCode::NoPolicy, missing(name))
 }
 
 fn missing(name: &str) -> String {

@@ -2,8 +2,8 @@
 
 use axum::extract::{Path, RawQuery};
 use axum::response::Response;
-use http::StatusCode;
 use serde_json::{Value, json};
+use tidings_api_types::ErrorCode;
 use tidings_event::Index;
 
 use crate::app::ServerApp;
@@ -19,15 +19,13 @@ pub(crate) async fn get(
 ) -> Result<Response, ApiError> {
     let view = read_state(&app, query.as_deref()).await?;
     let index: u64 = index.parse().map_err(|_| {
-        ApiError::bad_request(
-            "index_invalid",
+        ApiError::new(
+            ErrorCode::IndexInvalid,
             "the index is not a number: use the Index of an event",
         )
     })?;
     let reports = view.reports(Index(index)).ok_or_else(|| {
-        ApiError::new(
-            StatusCode::NOT_FOUND,
-            "no_reporters",
+        ApiError::new(ErrorCode::NoReporters,
             format!(
                 "no reporters are recorded for index {index}: the event has no ReportKey, is too old, or does not exist"
             ),

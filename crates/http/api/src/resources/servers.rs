@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use axum::extract::{Path, RawQuery};
 use axum::response::Response;
-use http::StatusCode;
 use serde_json::{Value, json};
+use tidings_api_types::ErrorCode;
 use tracing::info;
 
 use crate::app::ServerApp;
@@ -76,8 +76,8 @@ pub(crate) async fn transfer_leader(
 
 fn check_name(name: String) -> Result<String, ApiError> {
     if name.len() > NAME_BYTES_MAX {
-        return Err(ApiError::bad_request(
-            "server_invalid",
+        return Err(ApiError::new(
+            ErrorCode::ServerInvalid,
             format!(
                 "the server's name has more than {NAME_BYTES_MAX} bytes: use a Name or Id from GET /v1/servers"
             ),
@@ -92,11 +92,13 @@ async fn change(app: &ServerApp, change: ServerChange) -> Result<Response, ApiEr
         .await
         .map_err(|failure| match failure {
             ServerChangeFailure::Rejected(message) => {
-                ApiError::new(StatusCode::CONFLICT, "servers_refused", message)
+                ApiError::new(ErrorCode::ServersRefused, message)
             }
-            ServerChangeFailure::NoLeader(message) => ApiError::unavailable("no_leader", message),
+            ServerChangeFailure::NoLeader(message) => {
+                ApiError::unavailable(ErrorCode::NoLeader, message)
+            }
             ServerChangeFailure::Unfinished(message) => {
-                ApiError::unavailable("change_unfinished", message)
+                ApiError::unavailable(ErrorCode::ChangeUnfinished, message)
             }
         })?;
     info!(?change, "changed the servers");

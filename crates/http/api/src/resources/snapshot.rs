@@ -11,6 +11,7 @@
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use tidings_api_types::ErrorCode;
 use tidings_error_chain::error_chain;
 
 use axum::body::Body;
@@ -18,7 +19,7 @@ use axum::extract::RawQuery;
 use axum::response::Response;
 use bytes::{Bytes, BytesMut};
 use futures_util::stream;
-use http::{HeaderValue, StatusCode, header};
+use http::{HeaderValue, header};
 use http_body_util::BodyExt;
 use tidings_raft::{RestoreScope, SaveHistory, SnapshotFileError};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
@@ -74,8 +75,8 @@ pub(crate) async fn save(app: ServerApp, RawQuery(query): RawQuery) -> Result<Re
         None | Some("" | "true") => SaveHistory::Included,
         Some("false") => SaveHistory::Omitted,
         Some(_) => {
-            return Err(ApiError::bad_request(
-                "history_invalid",
+            return Err(ApiError::new(
+                ErrorCode::HistoryInvalid,
                 "history is neither true, which is the default, nor false, which leaves it out: use one of them",
             ));
         }
@@ -114,7 +115,7 @@ pub(crate) async fn save(app: ServerApp, RawQuery(query): RawQuery) -> Result<Re
             None => saving
                 .next()
                 .await
-                .map_err(|error| io::Error::other(error.message))?,
+                .map_err(|error| io::Error::other(error.details.message))?,
         };
         Ok::<_, io::Error>(piece.map(|piece| (piece, (None, saving))))
     });
@@ -137,8 +138,8 @@ pub(crate) async fn restore(
         None | Some("false") => RestoreScope::OwnTimeline,
         Some("" | "true") => RestoreScope::AnyTimeline,
         Some(_) => {
-            return Err(ApiError::bad_request(
-                "any_timeline_invalid",
+            return Err(ApiError::new(
+                ErrorCode::AnyTimelineInvalid,
                 "any_timeline is neither false, which is the default, nor true, which accepts a snapshot of another timeline: use one of them",
             ));
         }
@@ -197,8 +198,8 @@ async fn receive(app: &App, mut body: Body, writer: &mut DuplexStream) -> Result
             Ok(Some(Ok(frame))) => frame,
             _ if discarded.is_some() => return Ok(()),
             Ok(Some(Err(_))) => {
-                return Err(ApiError::bad_request(
-                    "body_incomplete",
+                return Err(ApiError::new(
+                    ErrorCode::BodyIncomplete,
                     "the connection ended before the snapshot was complete, and nothing was changed: send it again",
                 ));
             }
@@ -228,28 +229,22 @@ async fn receive(app: &App, mut body: Body, writer: &mut DuplexStream) -> Result
 }
 
 fn snapshot_error(error: &SnapshotFileError) -> ApiError {
-    let (code, message) = (error.code(), error_chain(error));
+    let message = error_chain(error);
+    let code = match error.code() {
+        "not_leader" => ErrorCode::NoLeader,
+        "stopped" => ErrorCode::Stopping,
+        code => ErrorCode::from(code),
+    };
     match code {
-        "not_a_snapshot" | "snapshot_damaged" | "snapshot_entry" => {
-            ApiError::bad_request(code, message)
-        }
-        "other_timeline" => ApiError::new(
-            StatusCode::CONFLICT,
+        ErrorCode::OtherTimeline => ApiError::new(
             code,
             format!("{message}; any_timeline=true accepts it anyway"),
         ),
-        "snapshot_too_large" => ApiError::new(
-            StatusCode::PAYLOAD_TOO_LARGE,
+        ErrorCode::SnapshotTooLarge => ApiError::new(
             code,
             format!("{message}: raise limits.restore_state_bytes on a server with enough memory"),
         ),
-        "disk_full" | "state_full" => {
-            ApiError::new(StatusCode::INSUFFICIENT_STORAGE, code, message)
-        }
-        "not_leader" => ApiError::unavailable("no_leader", message),
-        "stopped" => ApiError::unavailable("stopping", message),
-        "no_leader" | "overloaded" | "outcome_unknown" => ApiError::unavailable(code, message),
-        "no_timeline" => ApiError::new(StatusCode::CONFLICT, code, message),
-        _ => ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, code, message),
+        _ if code.status() == Some(503) => ApiError::unavailable(code, message),
+        _ => ApiError::new(code, message),
     }
 }

@@ -6,6 +6,7 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
 use tidings_access::{Level, Right};
+use tidings_api_types::ErrorCode;
 
 use crate::access::caller::Caller;
 use crate::app::App;
@@ -164,7 +165,7 @@ pub(crate) async fn ready(State(app): State<Arc<App>>) -> Response {
     }
     match app.backend.not_ready() {
         None => json_response(&json!({ "Ready": true })),
-        Some(reason) => ApiError::unavailable("not_ready", reason).into_response(),
+        Some(reason) => ApiError::unavailable(ErrorCode::NotReady, reason).into_response(),
     }
 }
 

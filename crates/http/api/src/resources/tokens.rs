@@ -5,11 +5,11 @@ use std::time::SystemTime;
 
 use axum::extract::{Path, Request, State};
 use axum::response::Response;
-use http::StatusCode;
 use ring::rand::{SecureRandom as _, SystemRandom};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tidings_access::{NewToken, TOKEN_PREFIX, TOKENS_MAX, Token, token_record};
+use tidings_api_types::ErrorCode;
 use tidings_event::Timestamp;
 use tidings_go_format::GoDuration;
 use tidings_timeline::StateView;
@@ -84,7 +84,7 @@ pub(crate) async fn get(
 
 /// `POST /v1/tokens`. Only this response has the secret.
 pub(crate) async fn create(app: ServerApp, request: Request) -> Result<Response, ApiError> {
-    let invalid = |message: String| ApiError::bad_request("token_invalid", message);
+    let invalid = |message: String| ApiError::new(ErrorCode::TokenInvalid, message);
     let body = read_body(&app, request.into_body(), app.config.publish.body_bytes).await?;
     let request: TokenRequest =
         serde_json::from_slice(&body).map_err(|error| invalid(error.to_string()))?;
@@ -115,7 +115,7 @@ pub(crate) async fn create(app: ServerApp, request: Request) -> Result<Response,
     let record = serde_json::to_vec(&created.token);
     let record = record.map_err(|error| ApiError::internal(error.to_string()))?;
     let name = token_record(&created.accessor);
-    change_record(&app, &name, Some(&record), "token_invalid").await?;
+    change_record(&app, &name, Some(&record), ErrorCode::TokenInvalid).await?;
     info!(accessor = created.accessor, "created a token");
     let mut description = describe(&created.accessor, &created.token, now);
     let audited = AuditDetails {
@@ -139,7 +139,7 @@ pub(crate) async fn revoke(
     Path(accessor): Path<String>,
 ) -> Result<Response, ApiError> {
     let name = token_record(&accessor);
-    if !change_record(&app, &name, None, "token_invalid").await? {
+    if !change_record(&app, &name, None, ErrorCode::TokenInvalid).await? {
         return Err(no_token(&accessor));
     }
     info!(accessor, "revoked a token");
@@ -177,8 +177,8 @@ fn expiry(now: Timestamp, ttl: &str) -> Result<Timestamp, ApiError> {
         .filter(|micros| *micros > 0)
         .and_then(|micros| now.as_unix_micros().checked_add(micros));
     expires.map(Timestamp::from_unix_micros).ok_or_else(|| {
-        ApiError::bad_request(
-            "ttl_invalid",
+        ApiError::new(
+            ErrorCode::TtlInvalid,
             "Ttl is not a duration: use, for example, 720h for 30 days",
         )
     })
@@ -192,14 +192,12 @@ fn no_token(accessor: &str) -> ApiError {
     // Any other text may be a secret, given by mistake.
     if accessor.parse::<Ulid>().is_err() {
         return ApiError::new(
-            StatusCode::NOT_FOUND,
-            "no_token",
+            ErrorCode::NoToken,
             "this is not an accessor ID, which has 26 characters and is no secret: tidings token list shows all",
         );
     }
     ApiError::new(
-        StatusCode::NOT_FOUND,
-        "no_token",
+        ErrorCode::NoToken,
         format!(
             "there is no token with the accessor ID {accessor:?}: tidings token list shows all"
         ),

@@ -9,9 +9,10 @@ use axum::response::Response;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
-use http::{HeaderValue, StatusCode};
+use http::HeaderValue;
 use serde::Serialize;
 use tidings_access::Permission;
+use tidings_api_types::ErrorCode;
 use tidings_timeline::CommandGroup;
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::warn;
@@ -91,8 +92,8 @@ pub(crate) async fn fire(
         .iter()
         .find(|filter| query.get(filter).is_some())
     {
-        return Err(ApiError::bad_request(
-            "filter_unsupported",
+        return Err(ApiError::new(
+            ErrorCode::FilterUnsupported,
             format!(
                 "{filter} is not supported, because an event reaches all members of the pool: remove it, and filter in the event handlers"
             ),
@@ -102,11 +103,11 @@ pub(crate) async fn fire(
     let payload = Bytes::copy_from_slice(&payload);
     let record = caller.is_revocable().then(|| record_as(&app, &caller));
     let event = pool.fire(name, payload, record).await.map_err(|failure| {
-        let (status, code) = match failure {
-            FireFailure::TooLarge(_) => (StatusCode::PAYLOAD_TOO_LARGE, "event_too_large"),
-            FireFailure::Left => (StatusCode::SERVICE_UNAVAILABLE, "pool_left"),
+        let code = match failure {
+            FireFailure::TooLarge(_) => ErrorCode::EventTooLarge,
+            FireFailure::Left => ErrorCode::PoolLeft,
         };
-        ApiError::new(status, code, failure.to_string())
+        ApiError::new(code, failure.to_string())
     })?;
     respond(&ConsulEvent::from(&event))
 }
@@ -189,9 +190,7 @@ fn index_of(event: &PoolEvent) -> u64 {
 /// The agent's pool, or an error if it belongs to none.
 pub(crate) fn require_pool(app: &App) -> Result<&Arc<dyn Pool>, ApiError> {
     app.pool.as_ref().ok_or_else(|| {
-        ApiError::new(
-            StatusCode::NOT_IMPLEMENTED,
-            "no_pool",
+        ApiError::new(ErrorCode::NoPool,
             "this agent does not belong to a pool: set serf.bind (flag --gossip) to an address, or ask another agent",
         )
     })

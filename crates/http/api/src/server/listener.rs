@@ -19,6 +19,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::{http1, http2};
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use tidings_api_types::ErrorCode;
 use tidings_pacing::Backoff;
 use tidings_tls::ServerTls;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
@@ -245,7 +246,7 @@ fn prepare(socket: &TcpStream, write_stall: Duration) {
 
 fn too_many_connections() -> ApiError {
     ApiError::unavailable(
-        "too_many_connections",
+        ErrorCode::TooManyConnections,
         "too many connections are open: try again later, or close some",
     )
 }
@@ -317,8 +318,8 @@ async fn encrypt(socket: Socket, tls: &ServerTls) -> io::Result<Connection> {
 
 /// Answers a client that sent a request without TLS.
 async fn reject_plain_text(mut socket: Socket) -> io::Result<()> {
-    let error = ApiError::bad_request(
-        "https_required",
+    let error = ApiError::new(
+        ErrorCode::HttpsRequired,
         "this port uses TLS: begin the address with https:// instead of http://",
     );
     let body = error.to_json();

@@ -11,6 +11,7 @@ use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use http_body_util::BodyExt as _;
 use percent_encoding::percent_decode_str;
 use tidings_access::{Grants, Level, Right, Token};
+use tidings_api_types::ErrorCode;
 use tokio::time::sleep;
 use tracing::debug;
 
@@ -219,8 +220,7 @@ impl Gate {
             .is_some_and(|query| query.len() > query_max)
         {
             let error = ApiError::new(
-                StatusCode::URI_TOO_LONG,
-                "query_too_long",
+                ErrorCode::QueryTooLong,
                 format!(
                     "the query string has more than {query_max} bytes: split it into several requests"
                 ),
@@ -231,8 +231,8 @@ impl Gate {
             .decode_utf8()
             .is_err()
         {
-            let error = ApiError::bad_request(
-                "path_invalid",
+            let error = ApiError::new(
+                ErrorCode::PathInvalid,
                 "the decoded path is not UTF-8: encode names as UTF-8 before percent-encoding them",
             );
             return Err(Box::new(error_response(path, request.headers(), error)));
@@ -277,7 +277,7 @@ impl Gate {
             }
             Err(Denial { error, accessor }) => {
                 self.app.metrics.requests_denied.increment();
-                debug!(code = %error.code, accessor, path, "denied a request");
+                debug!(code = %error.details.code, accessor, path, "denied a request");
                 let peer = parts.extensions.get::<PeerAddress>();
                 if presented_token(&parts.headers).is_some()
                     || parts.headers.contains_key(header::AUTHORIZATION)
@@ -479,7 +479,7 @@ fn missing_permission(requirement: Requirement) -> ApiError {
         "Permission denied: the policies of this token lack {}",
         missing.to_lowercase()
     );
-    ApiError::new(StatusCode::FORBIDDEN, "permission_denied", message)
+    ApiError::new(ErrorCode::PermissionDenied, message)
 }
 
 /// Whether these permissions are enough for the action; for events, whether they permit it for some.
@@ -501,8 +501,7 @@ fn error_response(path: &str, request: &HeaderMap, error: ApiError) -> Response 
 
 fn not_found() -> Response {
     ApiError::new(
-        StatusCode::NOT_FOUND,
-        "no_such_path",
+        ErrorCode::NoSuchPath,
         "there is no such path: GET /v1/openapi.json describes all paths",
     )
     .into_response()
@@ -515,8 +514,7 @@ fn method_not_allowed(path: &str, declared: &[&Route]) -> Response {
         NOMAD_STREAM_PATH => String::from("Invalid method"),
         _ => format!("this path does not support the method: use {allowed}"),
     };
-    let status = StatusCode::METHOD_NOT_ALLOWED;
-    let error = ApiError::new(status, "method_not_allowed", message);
+    let error = ApiError::new(ErrorCode::MethodNotAllowed, message);
     let mut response = error_response(path, &HeaderMap::new(), error);
     if let Ok(allowed) = HeaderValue::from_str(&allowed) {
         response.headers_mut().insert(header::ALLOW, allowed);

@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use thiserror::Error;
+use tidings_api_types::ErrorCode;
 use tidings_event::Index;
 
 use tls_failure::TlsFailure;
@@ -64,32 +65,30 @@ pub enum ConfigError {
     Setup(#[source] reqwest::Error),
 }
 
-/// Code of an agent that uses TLS, for requests without it.
-const HTTPS_REQUIRED: &str = "https_required";
-
 /// Codes of temporary failures: the agent is overloaded, stopping or out of space, has no leader or no server, does
 /// not know the outcome, has ended a request whose token changed, or uses TLS while others may not do so yet. Publishing can be retried after any of them, since events have ids: the agent answers a
 /// recorded event as a duplicate.
-const TRANSIENT_CODES: [&str; 11] = [
-    "access_changed",
-    "overloaded",
-    "issuer_unavailable",
-    "no_server",
-    "spool_full",
-    "spool_failed",
-    "no_leader",
-    "stopping",
-    "disk_full",
-    "outcome_unknown",
-    HTTPS_REQUIRED,
+const TRANSIENT_CODES: [ErrorCode; 11] = [
+    ErrorCode::AccessChanged,
+    ErrorCode::Overloaded,
+    ErrorCode::IssuerUnavailable,
+    ErrorCode::NoServer,
+    ErrorCode::SpoolFull,
+    ErrorCode::SpoolFailed,
+    ErrorCode::NoLeader,
+    ErrorCode::Stopping,
+    ErrorCode::DiskFull,
+    ErrorCode::OutcomeUnknown,
+    ErrorCode::HttpsRequired,
 ];
 
 /// Codes of 503 after which a request may have been executed. With any other code, an agent says that it was not.
-const UNKNOWN_OUTCOME_CODES: [&str; 2] = ["outcome_unknown", "change_unfinished"];
+const UNKNOWN_OUTCOME_CODES: [ErrorCode; 2] =
+    [ErrorCode::OutcomeUnknown, ErrorCode::ChangeUnfinished];
 
 /// Whether a request that failed with this code may succeed a little later.
-pub(crate) fn is_transient_code(code: &str) -> bool {
-    TRANSIENT_CODES.contains(&code)
+pub(crate) fn is_transient_code(code: &ErrorCode) -> bool {
+    TRANSIENT_CODES.contains(code)
 }
 
 /// Root cause of a failed connection, without the errors that the HTTP library wraps around it.
@@ -340,7 +339,8 @@ impl ClientError {
             | Self::Silent { .. }
             | Self::NotAFrame { .. } => true,
             Self::Refused { status, code, .. } => {
-                matches!(status, 408 | 425 | 429 | 502 | 503 | 504) || is_transient_code(code)
+                matches!(status, 408 | 425 | 429 | 502 | 503 | 504)
+                    || is_transient_code(&code.as_str().into())
             }
             Self::NoServer { last, .. } => last.is_transient(),
             _ => false,
@@ -354,7 +354,10 @@ impl ClientError {
             Self::Refused { status, code, .. } => {
                 self.is_transient()
                     && !matches!(status, 408 | 425 | 429)
-                    && !matches!(code.as_str(), "overloaded" | "disk_full" | "access_changed")
+                    && !matches!(
+                        ErrorCode::from(code.as_str()),
+                        ErrorCode::Overloaded | ErrorCode::DiskFull | ErrorCode::AccessChanged
+                    )
             }
             Self::NoServer { .. } | Self::GaveUp { .. } => false,
             error => error.is_transient(),
@@ -372,8 +375,10 @@ impl ClientError {
             }
             Self::Refused { status, code, .. } => {
                 // The 503 of a proxy says nothing about the agent.
-                let is_declined = is_transient_code(code) || (*status == 503 && code != "http_503");
-                is_declined && !UNKNOWN_OUTCOME_CODES.contains(&code.as_str())
+                let is_unavailable = *status == 503 && code != "http_503";
+                let code = ErrorCode::from(code.as_str());
+                (is_unavailable || is_transient_code(&code))
+                    && !UNKNOWN_OUTCOME_CODES.contains(&code)
             }
             _ => false,
         }
@@ -387,7 +392,7 @@ impl ClientError {
                 code,
                 retry_after,
                 ..
-            } if !UNKNOWN_OUTCOME_CODES.contains(&code.as_str()) => *retry_after,
+            } if !UNKNOWN_OUTCOME_CODES.contains(&code.as_str().into()) => *retry_after,
             _ => None,
         }
     }
@@ -404,7 +409,7 @@ impl ClientError {
     pub fn tls_failure(&self) -> Option<TlsFailure> {
         match self.last_try() {
             Self::Connect { source, .. } | Self::Broken { source, .. } => source.tls_failure(),
-            Self::Refused { code, .. } if code == HTTPS_REQUIRED => {
+            Self::Refused { code, .. } if code == ErrorCode::HttpsRequired.as_str() => {
                 Some(TlsFailure::ServerRequiresTls)
             }
             _ => None,
@@ -418,6 +423,11 @@ impl ClientError {
             Self::GaveUp { last, .. } | Self::NoServer { last, .. } => last.code(),
             _ => None,
         }
+    }
+
+    /// The same as [`code`](Self::code), as a type.
+    pub fn error_code(&self) -> Option<ErrorCode> {
+        self.code().map(ErrorCode::from)
     }
 
     /// The error of the last attempt if there were several; otherwise the error itself.
@@ -455,7 +465,7 @@ mod tests {
             retry_after: None,
         };
         for code in TRANSIENT_CODES {
-            assert!(rejected(500, code).is_transient(), "{code}");
+            assert!(rejected(500, code.as_str()).is_transient(), "{code}");
         }
         assert!(rejected(503, "http_503").is_transient());
         assert!(!rejected(500, "internal").is_transient());

@@ -5,6 +5,7 @@ use std::time::Duration;
 use reqwest::Method;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
+use tidings_api_types::ErrorCode;
 use tidings_event::{Index, Timestamp};
 
 use crate::error::ClientError;
@@ -156,7 +157,7 @@ impl Client {
                 .await
             {
                 Ok((_, body)) => server.decode(&body),
-                Err(error) if error.code() == Some("no_such_path") => {
+                Err(error) if error.error_code() == Some(ErrorCode::NoSuchPath) => {
                     Err(ClientError::Unsupported {
                         address: server.address().to_owned(),
                         feature: "comparing versions",

@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use reqwest::Method;
 use serde::de::DeserializeOwned;
+use tidings_api_types::ErrorCode;
 use tidings_event::Index;
 
 use crate::error::ClientError;
 use crate::past::selection::Parameters;
-use crate::streaming::stream::{INDEX_AHEAD, timeline_of};
+use crate::streaming::stream::timeline_of;
 use crate::transport::client::{Client, ServerClient};
 
 /// A response that covers a part of the history.
@@ -79,7 +80,7 @@ impl HistoryReader {
             // Like the agent's own 503, this leads to another server, or to a retry.
             Some(needed) if newest < needed => Err(ClientError::Refused {
                 status: 503,
-                code: INDEX_AHEAD.to_owned(),
+                code: ErrorCode::IndexAhead.to_string(),
                 message: format!("it has frames up to {newest}, but the question needs {needed}"),
                 retry_after: Some(Duration::ZERO),
             }),

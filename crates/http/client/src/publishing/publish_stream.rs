@@ -24,6 +24,7 @@ use reqwest::header::CONTENT_TYPE;
 use reqwest::{Body, Method, Response};
 use serde::Deserialize;
 use thiserror::Error;
+use tidings_api_types::ErrorDetails;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -34,7 +35,7 @@ use crate::lines::LineSplitter;
 use crate::publishing::attempt_time::AttemptTime;
 use crate::publishing::publish::{Published, wait_before_retry};
 use crate::publishing::transaction::Transaction;
-use crate::transport::client::{Client, ErrorFacts, ServerClient};
+use crate::transport::client::{Client, ServerClient};
 
 /// Size up to which lines are joined into a chunk of the request body.
 const CHUNK_BYTES: usize = 64 * 1024;
@@ -257,7 +258,7 @@ struct Pipeline {
 enum AnswerLine {
     Refused {
         #[serde(rename = "Error")]
-        error: ErrorFacts,
+        error: ErrorDetails,
     },
     Published(Published),
 }
@@ -437,13 +438,13 @@ impl Pipeline {
                 // Repeat it and all later ones, in order, on a new connection.
                 return Err(ClientError::Refused {
                     status: 503,
-                    code: error.code,
+                    code: error.code.to_string(),
                     message: error.message,
                     retry_after: None,
                 });
             }
             AnswerLine::Refused { error } => Err(Refused {
-                code: error.code,
+                code: error.code.to_string(),
                 message: error.message,
             }),
         };

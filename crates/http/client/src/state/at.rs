@@ -6,6 +6,7 @@ use bytes::Bytes;
 use percent_encoding::percent_decode_str;
 use reqwest::Method;
 use reqwest::header::HeaderMap;
+use tidings_api_types::ErrorCode;
 use tidings_event::Index;
 
 use crate::error::ClientError;
@@ -65,7 +66,7 @@ impl Client {
                 .await
             {
                 Ok((_, _, body)) => server.decode(&body).map(Some),
-                Err(error) if error.code() == Some("no_entry") => Ok(None),
+                Err(error) if error.error_code() == Some(ErrorCode::NoEntry) => Ok(None),
                 Err(error) => Err(error),
             }
         };
@@ -191,7 +192,7 @@ impl ServerClient {
         };
         if !response.status().is_success() {
             let error = self.read_error(response).await;
-            let is_of_the_present = at.is_none() && error.code() == Some("no_entry");
+            let is_of_the_present = at.is_none() && error.error_code() == Some(ErrorCode::NoEntry);
             return Err(if is_of_the_present {
                 unsupported()
             } else {

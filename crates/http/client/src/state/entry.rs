@@ -6,6 +6,7 @@ use reqwest::Method;
 use reqwest::header::CONTENT_TYPE;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+use tidings_api_types::ErrorCode;
 use tidings_event::{Index, Timestamp};
 
 use crate::error::ClientError;
@@ -168,7 +169,7 @@ fn absent_is_none<T>(answer: Result<T, ClientError>) -> Result<Option<T>, Client
     match answer {
         Ok(answer) => Ok(Some(answer)),
         // A 404 without this code comes from a proxy, or from an agent that does not know the route.
-        Err(error) if error.code() == Some("no_entry") => Ok(None),
+        Err(error) if error.error_code() == Some(ErrorCode::NoEntry) => Ok(None),
         Err(error) => Err(error),
     }
 }

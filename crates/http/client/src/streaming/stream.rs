@@ -35,6 +35,7 @@ use std::time::Duration;
 use futures_util::Stream;
 use reqwest::header::HeaderMap;
 use reqwest::{Method, Response};
+use tidings_api_types::ErrorCode;
 use tidings_event::{Frame, Index, Severity};
 use tokio::time::Instant;
 
@@ -48,9 +49,6 @@ use crate::transport::client::{Client, ServerClient};
 
 /// Length of the excerpt of an invalid line in an error.
 const EXCERPT_BYTES: usize = 80;
-
-/// The agent's code for an index beyond its newest frame.
-pub(crate) const INDEX_AHEAD: &str = "index_ahead";
 
 /// Names the timeline of a response.
 const TIMELINE_HEADER: &str = "x-tidings-timeline";
@@ -431,7 +429,7 @@ impl EventStream {
             self.connection = Connection::Connecting;
             return None;
         }
-        if error.code() == Some(INDEX_AHEAD)
+        if error.error_code() == Some(ErrorCode::IndexAhead)
             && self.timeline.is_some()
             && self.ahead_error.is_none()
         {
@@ -454,7 +452,7 @@ impl EventStream {
         }
         self.tried_servers.insert(self.server.address().to_owned());
         // Another server may already have the requested index.
-        let is_behind = error.code() == Some(INDEX_AHEAD);
+        let is_behind = error.error_code() == Some(ErrorCode::IndexAhead);
         let is_other_available = (is_behind || error.is_server_failure()) && self.server.back_off();
         let delay = if is_other_available {
             backoff::random_up_to(self.client.config().retry_delay)

@@ -8,8 +8,8 @@ use bytes::{Bytes, BytesMut};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::header::HeaderMap;
 use reqwest::{Method, RequestBuilder, Response, Url};
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use tidings_api_types::ErrorBody;
 use tidings_retry_after::retry_after;
 use tokio::time::Instant;
 
@@ -62,22 +62,6 @@ struct Inner {
 pub(crate) struct ServerClient {
     client: Client,
     server_address: Arc<Address>,
-}
-
-/// Body of an error response.
-#[derive(Deserialize)]
-struct ErrorBody {
-    #[serde(rename = "Error")]
-    error: ErrorFacts,
-}
-
-/// Code and message of an error, in responses and in response lines.
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct ErrorFacts {
-    #[serde(rename = "Code")]
-    pub(crate) code: String,
-    #[serde(rename = "Message")]
-    pub(crate) message: String,
 }
 
 impl Client {
@@ -386,17 +370,17 @@ impl ServerClient {
             .ok()
             .and_then(Result::ok)
             .unwrap_or_default();
-        let facts = match serde_json::from_slice::<ErrorBody>(&body) {
-            Ok(body) => body.error,
-            Err(_) => ErrorFacts {
-                code: format!("http_{}", status.as_u16()),
-                message: plain_sentence(&body, status),
-            },
+        let (code, message) = match serde_json::from_slice::<ErrorBody>(&body) {
+            Ok(ErrorBody { error }) => (error.code.to_string(), error.message),
+            Err(_) => (
+                format!("http_{}", status.as_u16()),
+                plain_sentence(&body, status),
+            ),
         };
         ClientError::Refused {
             status: status.as_u16(),
-            code: facts.code,
-            message: facts.message,
+            code,
+            message,
             retry_after: retry_after.map(|delay| delay.min(RETRY_AFTER_MAX)),
         }
     }

@@ -18,6 +18,7 @@ use anyhow::Context as _;
 use futures_util::future::join_all;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
+use tidings_api_types::ErrorCode;
 use tidings_client::{Client, ClientError, DigestRequest, Digests};
 use tidings_event::Index;
 
@@ -201,7 +202,7 @@ fn is_gone(error: &anyhow::Error) -> bool {
     error.chain().any(|cause| {
         matches!(
             cause.downcast_ref::<ClientError>(),
-            Some(ClientError::Refused { code, .. }) if code == "index_gone"
+            Some(ClientError::Refused { code, .. }) if code == ErrorCode::IndexGone.as_str()
         )
     })
 }
@@ -371,7 +372,7 @@ pub async fn digests_with_retry(
     loop {
         match client.history_digests(request).await {
             Err(ClientError::Refused { code, .. })
-                if code == "overloaded" && attempts < ATTEMPTS_MAX =>
+                if code == ErrorCode::Overloaded.as_str() && attempts < ATTEMPTS_MAX =>
             {
                 attempts += 1;
                 tokio::time::sleep(RETRY_DELAY).await;

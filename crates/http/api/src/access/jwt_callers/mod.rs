@@ -18,6 +18,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use tidings_access::{Creator, Grants, ISSUER_PREFIX, Issuer, POLICY_PREFIX, grants_of};
+use tidings_api_types::ErrorCode;
 use tidings_delivery::OutgoingProxy;
 use tidings_event::Timestamp;
 use tidings_timeline::{RecordKind, StateView};
@@ -213,8 +214,7 @@ fn no_signer(candidates: &[&KnownIssuer], token: &Jwt<'_>) -> ApiError {
         ));
     }
     if let Some(issuer) = candidates.iter().find(|it| it.keys.are_unavailable()) {
-        return ApiError::unavailable(
-            "issuer_unavailable",
+        return ApiError::unavailable(ErrorCode::IssuerUnavailable,
             "cannot check the token, because the public keys of its issuer cannot be read: try again later; the server's log has the cause",
         )
         .because(format!("the public keys of the issuer {} cannot be read", issuer.name));
@@ -314,7 +314,7 @@ impl Known {
         }
         let Some(issuer) = self.issuers.get(name).filter(|it| it.has_key(&key)) else {
             return Err(ApiError::unavailable(
-                "issuer_unavailable",
+                ErrorCode::IssuerUnavailable,
                 "the token's issuer was changed while the token was checked: send the request again",
             ));
         };

@@ -13,8 +13,9 @@ use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use bytes::Buf as _;
 use flate2::write::MultiGzDecoder;
-use http::{HeaderMap, HeaderValue, StatusCode, header};
+use http::{HeaderMap, HeaderValue, header};
 use http_body::{Body as HttpBody, Frame};
+use tidings_api_types::ErrorCode;
 use tokio::task::coop::poll_proceed;
 
 use crate::app::App;
@@ -39,7 +40,7 @@ const OTHER_COMPRESSIONS: [&str; 7] = [
 
 /// Why a body cannot be decompressed.
 #[derive(Debug, thiserror::Error)]
-#[error("{}", .0.message)]
+#[error("{}", .0.details.message)]
 struct DecodeError(ApiError);
 
 /// Responds to a request with `respond`, which gets the decompressed body.
@@ -101,8 +102,7 @@ fn is_gzip(headers: &HeaderMap) -> Option<bool> {
 
 fn unsupported() -> Response {
     let error = ApiError::new(
-        StatusCode::UNSUPPORTED_MEDIA_TYPE,
-        "content_encoding_unsupported",
+        ErrorCode::ContentEncodingUnsupported,
         "the Content-Encoding is not supported: compress the body once with gzip, or not at all",
     );
     // RFC 9110 §15.5.16
@@ -135,8 +135,8 @@ impl GzipBody {
         };
         match decoded {
             Ok(()) => Ok(std::mem::take(decoder.get_mut())),
-            Err(error) => Err(ApiError::bad_request(
-                "gzip_invalid",
+            Err(error) => Err(ApiError::new(
+                ErrorCode::GzipInvalid,
                 format!(
                     "the body is not complete gzip data ({error}): compress it with gzip, or remove the header Content-Encoding"
                 ),

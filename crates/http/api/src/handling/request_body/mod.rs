@@ -6,6 +6,7 @@ use axum::body::{Body, Bytes};
 use bytes::BytesMut;
 use http_body::Body as _;
 use http_body_util::BodyExt as _;
+use tidings_api_types::ErrorCode;
 use tokio::time::{Instant, timeout_at};
 
 use crate::app::App;
@@ -51,8 +52,8 @@ pub(crate) async fn read_body(
             Ok(None) => break,
             Ok(Some(Ok(frame))) => frame,
             Ok(Some(Err(_))) => {
-                return Err(ApiError::bad_request(
-                    "body_incomplete",
+                return Err(ApiError::new(
+                    ErrorCode::BodyIncomplete,
                     "the connection ended before the request's body was complete: send it again",
                 ));
             }

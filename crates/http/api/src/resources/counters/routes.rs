@@ -4,8 +4,8 @@ use std::time::SystemTime;
 
 use axum::extract::{Path, RawQuery, Request};
 use axum::response::Response;
-use http::StatusCode;
 use serde_json::{Value, json};
+use tidings_api_types::ErrorCode;
 use tidings_counters::{CounterDefinition, CounterError, CounterReport, StoredCounter};
 use tidings_event::Timestamp;
 use tidings_timeline::{CommandGroup, Outcome, Rejection};
@@ -58,8 +58,8 @@ pub(crate) async fn put(
         None | Some("false") => false,
         Some("" | "true") => true,
         Some(_) => {
-            return Err(ApiError::bad_request(
-                "new_invalid",
+            return Err(ApiError::new(
+                ErrorCode::NewInvalid,
                 "new is neither true nor false: true adds a counter, but does not replace another one",
             ));
         }
@@ -133,8 +133,7 @@ async fn change(app: &ServerApp, group: CommandGroup) -> Result<(), ApiError> {
         Some(CommandResult::Applied(Outcome::Done)) => Ok(()),
         Some(CommandResult::Applied(Outcome::Rejected(rejection))) => match *rejection {
             Rejection::CasMismatch { .. } => Err(ApiError::new(
-                StatusCode::CONFLICT,
-                "counter_changing",
+                ErrorCode::CounterChanging,
                 "another client has changed this counter at the same time: check it and try again",
             )),
             rejection => Err(rejection.into()),
@@ -152,7 +151,7 @@ async fn visible_counters(
     let report = report(app, &app.timeline).await;
     if !report.has_begun {
         return Err(ApiError::unavailable(
-            "no_leader",
+            ErrorCode::NoLeader,
             "this server has not reached a leader since its start, so it does not count yet: retry later",
         ));
     }
@@ -208,11 +207,11 @@ fn describe(counter: &CounterReport, caller: &Caller) -> Value {
 }
 
 fn invalid(message: String) -> ApiError {
-    ApiError::bad_request("counter_invalid", message)
+    ApiError::new(ErrorCode::CounterInvalid, message)
 }
 
 fn exists(message: String) -> ApiError {
-    ApiError::new(StatusCode::CONFLICT, "counter_exists", message)
+    ApiError::new(ErrorCode::CounterExists, message)
 }
 
 fn no_counter(name: &str) -> ApiError {
@@ -220,18 +219,16 @@ fn no_counter(name: &str) -> ApiError {
         "there is no counter {:?}: GET /v1/counters lists them",
         excerpt(name)
     );
-    ApiError::new(StatusCode::NOT_FOUND, "no_counter", message)
+    ApiError::new(ErrorCode::NoCounter, message)
 }
 
 impl From<CounterError> for ApiError {
     fn from(error: CounterError) -> ApiError {
         match error {
             CounterError::Invalid(message) => invalid(message),
-            CounterError::TooMany { .. } => ApiError::new(
-                StatusCode::INSUFFICIENT_STORAGE,
-                "too_many_counters",
-                error.to_string(),
-            ),
+            CounterError::TooMany { .. } => {
+                ApiError::new(ErrorCode::TooManyCounters, error.to_string())
+            }
         }
     }
 }

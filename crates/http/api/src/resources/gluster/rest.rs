@@ -9,6 +9,7 @@ use axum::response::Response;
 use bytes::BytesMut;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
+use tidings_api_types::ErrorCode;
 use tidings_gluster::GlusterEvent;
 
 use crate::access::caller::Caller;
@@ -80,7 +81,7 @@ pub(crate) async fn listen(
     }
     let (event, node_id) = GlusterEvent::from_message(&body).map_err(|error| {
         app.metrics.publish_rejected.increment();
-        ApiError::bad_request("gluster_message_invalid", error.to_string())
+        ApiError::new(ErrorCode::GlusterMessageInvalid, error.to_string())
     })?;
     let mut new = gluster_event(&event, &node_id);
     new.id = Some(message_id(&event.message(&node_id)).into());

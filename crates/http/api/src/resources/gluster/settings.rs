@@ -4,10 +4,11 @@ use std::borrow::Cow;
 
 use axum::extract::{RawQuery, Request};
 use axum::response::Response;
-use http::{HeaderValue, StatusCode};
+use http::HeaderValue;
 use serde_json::json;
 use serde_json::value::to_raw_value;
 use tidings_access::{Level, Permission, Right};
+use tidings_api_types::ErrorCode;
 use tidings_event::{DEFAULT_NAMESPACE, NewEvent};
 use tidings_gluster::{Settings, SettingsChange};
 use tidings_timeline::{CommandGroup, Outcome, RecordChange, Rejection, StateView};
@@ -67,7 +68,7 @@ pub(crate) async fn put(
     request: Request,
 ) -> Result<Response, ApiError> {
     let body = read_body(&app, request.into_body(), app.config.publish.body_bytes).await?;
-    let invalid = |message| ApiError::bad_request("gluster_settings_invalid", message);
+    let invalid = |message| ApiError::new(ErrorCode::GlusterSettingsInvalid, message);
     let change: SettingsChange =
         serde_json::from_slice(&body).map_err(|error| invalid(error.to_string()))?;
     for _ in 0..ATTEMPTS_MAX {
@@ -83,8 +84,7 @@ pub(crate) async fn put(
         }
     }
     Err(ApiError::new(
-        StatusCode::CONFLICT,
-        "gluster_settings_changing",
+        ErrorCode::GlusterSettingsChanging,
         "other clients keep changing these settings: check them and try again",
     ))
 }
@@ -112,8 +112,8 @@ async fn write(app: &App, version: u64, settings: &Settings) -> Result<bool, Api
     group
         .change_record(change, Some(&to_json(settings)?))
         .map_err(|error| {
-            ApiError::bad_request(
-                "gluster_settings_invalid",
+            ApiError::new(
+                ErrorCode::GlusterSettingsInvalid,
                 format!("the settings have too many patterns: {error}"),
             )
         })?;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use axum::extract::RawQuery;
 use axum::response::Response;
-use http::StatusCode;
 use serde_json::json;
+use tidings_api_types::ErrorCode;
 use tidings_event::Index;
 use tidings_raft::HistoryChain;
 use tidings_timeline::{CommandGroup, StateView};
@@ -53,7 +53,7 @@ pub(crate) async fn seal(app: ServerApp) -> Result<Response, ApiError> {
         }
         if began.elapsed() >= CHAIN_WAIT_MAX {
             return Err(ApiError::unavailable(
-                "head_pending",
+                ErrorCode::HeadPending,
                 "the leader is still computing digests of the history: get the head later with GET /v1/history/head",
             ));
         }
@@ -68,8 +68,8 @@ pub(crate) async fn links(app: ServerApp, RawQuery(query): RawQuery) -> Result<R
         None => 0,
         Some(Ok(from)) => from,
         Some(Err(_)) => {
-            return Err(ApiError::bad_request(
-                "index_invalid",
+            return Err(ApiError::new(
+                ErrorCode::IndexInvalid,
                 "from is not a number: use the index of a frame",
             ));
         }
@@ -93,8 +93,7 @@ fn chain(state: &StateView) -> Result<HistoryChain, ApiError> {
 
 fn not_sealed() -> ApiError {
     ApiError::new(
-        StatusCode::NOT_FOUND,
-        "history_not_sealed",
+        ErrorCode::HistoryNotSealed,
         "no segment of the history is sealed yet: seal the newest one with POST /v1/history/head",
     )
 }

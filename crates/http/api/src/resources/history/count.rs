@@ -6,6 +6,7 @@ use std::str::FromStr;
 use axum::extract::RawQuery;
 use axum::response::Response;
 use serde_json::Value;
+use tidings_api_types::ErrorCode;
 use tidings_event::{GroupField, Index};
 use tidings_history::{Counts, Group, Grouping, Steps};
 use tidings_typed_time::parse_duration;
@@ -32,13 +33,17 @@ pub(crate) async fn count(
         by: parse_fields(&query)?,
         steps: parse_steps(&query)?,
     };
-    let top =
-        parse_number::<std::num::NonZeroUsize>(&query, "top", "top_invalid", "a number from 1 on")?;
+    let top = parse_number::<std::num::NonZeroUsize>(
+        &query,
+        "top",
+        ErrorCode::TopInvalid,
+        "a number from 1 on",
+    )?;
     let index = |name| {
         parse_number::<u64>(
             &query,
             name,
-            "moment_invalid",
+            ErrorCode::MomentInvalid,
             "an index: use since and until for times",
         )
     };
@@ -65,7 +70,7 @@ pub(crate) async fn count(
 }
 
 fn parse_fields(query: &QueryParameters<'_>) -> Result<Vec<GroupField>, ApiError> {
-    let invalid = |message: String| ApiError::bad_request("by_invalid", message);
+    let invalid = |message: String| ApiError::new(ErrorCode::ByInvalid, message);
     let mut fields = Vec::new();
     for list in query.all("by") {
         fields.extend(GroupField::parse_list(list).map_err(|error| invalid(error.to_string()))?);
@@ -91,7 +96,7 @@ fn parse_steps(query: &QueryParameters<'_>) -> Result<Option<Steps>, ApiError> {
                 "step={} is not a duration of whole seconds: use, for example, 5m, 1h or 1d",
                 excerpt(text)
             );
-            ApiError::bad_request("step_invalid", message)
+            ApiError::new(ErrorCode::StepInvalid, message)
         })?;
     let origin = origin.as_unix_micros().div_euclid(1_000_000);
     Ok(Some(Steps { seconds, origin }))
@@ -100,12 +105,12 @@ fn parse_steps(query: &QueryParameters<'_>) -> Result<Option<Steps>, ApiError> {
 fn parse_number<T: FromStr>(
     query: &QueryParameters<'_>,
     name: &str,
-    code: &'static str,
+    code: ErrorCode,
     expected: &str,
 ) -> Result<Option<T>, ApiError> {
     let parse = |text: &str| {
         let invalid =
-            |_| ApiError::bad_request(code, format!("{name}={} is not {expected}", excerpt(text)));
+            |_| ApiError::new(code, format!("{name}={} is not {expected}", excerpt(text)));
         text.parse().map_err(invalid)
     };
     query.get(name).map(parse).transpose()

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::RawQuery;
 use axum::response::Response;
-use http::StatusCode;
+use tidings_api_types::ErrorCode;
 use tidings_event::DEFAULT_NAMESPACE;
 use tidings_history::{DiffError, DiffQuestion, MomentError, Past};
 
@@ -46,23 +46,23 @@ fn parse_question(query: &QueryParameters<'_>, caller: &Caller) -> Result<DiffQu
     let (topic, key) = match (names.next(), names.next()) {
         (Some(Some((topic, key))), None) if !matches!(topic, "" | "*") => (topic, key),
         _ => {
-            return Err(ApiError::bad_request(
-                "topic_invalid",
+            return Err(ApiError::new(
+                ErrorCode::TopicInvalid,
                 "name one object by its topic and key, such as topic=Job:web",
             ));
         }
     };
     let namespace = query.get("namespace").unwrap_or(DEFAULT_NAMESPACE);
     if namespace == "*" {
-        return Err(ApiError::bad_request(
-            "namespace_invalid",
+        return Err(ApiError::new(
+            ErrorCode::NamespaceInvalid,
             "an object is in one namespace: use its name instead of *",
         ));
     }
     caller.check_read([topic], Some(namespace))?;
     let all = query.flag("all").map_err(|text| {
         let message = format!("all={} is not a flag: use true or false", excerpt(text));
-        ApiError::bad_request("all_invalid", message)
+        ApiError::new(ErrorCode::AllInvalid, message)
     })?;
     Ok(DiffQuestion {
         topic: topic.to_owned(),
@@ -77,7 +77,7 @@ fn parse_question(query: &QueryParameters<'_>, caller: &Caller) -> Result<DiffQu
 
 fn refusal(error: DiffError, question: &DiffQuestion, past: &Past) -> ApiError {
     let object = format!("{}:{}", excerpt(&question.topic), excerpt(&question.key));
-    let not_found = |message| ApiError::new(StatusCode::NOT_FOUND, "no_object", message);
+    let not_found = |message| ApiError::new(ErrorCode::NoObject, message);
     match error {
         DiffError::NoObject {
             namespaces,
@@ -95,7 +95,7 @@ fn refusal(error: DiffError, question: &DiffQuestion, past: &Past) -> ApiError {
             not_found(format!(
                 "neither the history nor the state has {object} in the namespace {namespace:?}: {advice}"
             ))
-            .with("Namespaces", namespaces)
+            .with(|details| details.namespaces = Some(namespaces))
         }
         DiffError::NotYet => not_found(format!(
             "{object} did not exist yet at that moment: use a later index or time"

@@ -14,6 +14,7 @@ use axum::extract::RawQuery;
 use axum::response::Response;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
+use tidings_api_types::ErrorCode;
 use tidings_event::{DigestFilter, Index};
 use tidings_timeline::{HistoryError, HistoryReader};
 
@@ -131,7 +132,7 @@ impl DigestRequest {
             None => Ok(None),
             Some(text) => match text.parse::<u64>() {
                 Ok(number) if number > 0 => Ok(Some(number)),
-                _ => Err(ApiError::bad_request(
+                _ => Err(ApiError::new(
                     code,
                     format!(
                         "{name} is not a number greater than 0: use the index of a frame, or for step a number of frames"
@@ -139,22 +140,22 @@ impl DigestRequest {
                 )),
             },
         };
-        let from = number("from", "index_invalid")?.unwrap_or(oldest.get());
-        let to = number("to", "index_invalid")?.unwrap_or(newest.get());
-        let step = number("step", "step_invalid")?;
+        let from = number("from", ErrorCode::IndexInvalid)?.unwrap_or(oldest.get());
+        let to = number("to", ErrorCode::IndexInvalid)?.unwrap_or(newest.get());
+        let step = number("step", ErrorCode::StepInvalid)?;
         let of = match query.get("of") {
             None | Some("checksums") => Input::Checksums,
             Some("lines") => Input::Lines,
             Some(_) => {
-                return Err(ApiError::bad_request(
-                    "of_invalid",
+                return Err(ApiError::new(
+                    ErrorCode::OfInvalid,
                     "of is neither checksums (stored when each line was written) nor lines (read and verified now): use one of them",
                 ));
             }
         };
         if query.get("to").is_some() && from > to {
-            return Err(ApiError::bad_request(
-                "range_invalid",
+            return Err(ApiError::new(
+                ErrorCode::RangeInvalid,
                 format!("from={from} is greater than to={to}: use the smaller index as from"),
             ));
         }

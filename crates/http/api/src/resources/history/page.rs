@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use axum::extract::RawQuery;
 use axum::response::Response;
+use tidings_api_types::ErrorCode;
 use tidings_event::{Index, Rules, Timestamp};
 use tidings_history::{Order, Page, Past, first_frame_at};
 use tidings_timeline::HistoryError;
@@ -44,8 +45,8 @@ pub(crate) async fn page(
         Position::parse(&query, "after")?,
     );
     if before.is_some() && after.is_some() {
-        return Err(ApiError::bad_request(
-            "before_and_after",
+        return Err(ApiError::new(
+            ErrorCode::BeforeAndAfter,
             "before and after exclude each other: use one of them",
         ));
     }
@@ -90,7 +91,7 @@ fn parse_limit(query: &QueryParameters<'_>) -> Result<usize, ApiError> {
         let message = format!(
             "limit is not a number from 1 to {FRAMES_MAX}: request further pages for more frames"
         );
-        ApiError::bad_request("limit_invalid", message)
+        ApiError::new(ErrorCode::LimitInvalid, message)
     })
 }
 
@@ -120,7 +121,7 @@ impl Position {
                 "{name}={} is neither an index nor a time: use, for example, 4711, 2h or 2026-11-22T07:45:00Z",
                 excerpt(text)
             );
-            ApiError::bad_request("moment_invalid", message)
+            ApiError::new(ErrorCode::MomentInvalid, message)
         })?;
         Ok(time.map(Position::Time))
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tidings_api_types::ErrorCode;
 use tidings_history::Question;
 use tidings_typed_time::parse_duration;
 
@@ -41,6 +42,6 @@ pub(crate) fn parse_timeout(query: &QueryParameters<'_>) -> Result<Duration, Api
             excerpt(text),
             TIMEOUT_MAX.as_secs()
         );
-        ApiError::bad_request("timeout_invalid", message)
+        ApiError::new(ErrorCode::TimeoutInvalid, message)
     })
 }

@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime};
 use axum::extract::RawQuery;
 use axum::response::Response;
 use serde_json::{Map, Value, json};
+use tidings_api_types::ErrorCode;
 use tidings_event::Timestamp;
 use tidings_go_format::GoDuration;
 use tidings_history::{RateSpan, RateStep};
@@ -60,8 +61,8 @@ fn parse_span(query: &QueryParameters<'_>, now: Timestamp) -> Result<RateSpan, A
             .and_then(|step| i64::try_from(step.0.as_micros()).ok())
             .filter(|step| *step >= 1_000_000)
             .ok_or_else(|| {
-                ApiError::bad_request(
-                    "step_invalid",
+                ApiError::new(
+                    ErrorCode::StepInvalid,
                     "step is not a duration of at least a second: use, for example, 1m",
                 )
             })?,
@@ -72,8 +73,8 @@ fn parse_span(query: &QueryParameters<'_>, now: Timestamp) -> Result<RateSpan, A
     let from = from.div_euclid(step) * step;
     let steps = to.saturating_sub(from).saturating_add(step - 1) / step;
     if !(1..=STEPS_MAX).contains(&steps) {
-        return Err(ApiError::bad_request(
-            "range_invalid",
+        return Err(ApiError::new(
+            ErrorCode::RangeInvalid,
             format!(
                 "from, to and step result in {steps} steps: 1 to {STEPS_MAX} are allowed, so use a longer step or a shorter range"
             ),

@@ -8,6 +8,7 @@ use axum::extract::{MatchedPath, Path, RawQuery};
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
 use serde_json::json;
+use tidings_api_types::ErrorCode;
 use tidings_event::DEFAULT_NAMESPACE;
 
 use crate::access::caller::Caller;
@@ -100,8 +101,8 @@ fn parse_filter(
     query: &QueryParameters<'_>,
 ) -> Result<Option<String>, ApiError> {
     let unsupported = |name: &str, value: &str| {
-        ApiError::bad_request(
-            "parameter_unsupported",
+        ApiError::new(
+            ErrorCode::ParameterUnsupported,
             format!(
                 "{name}={:?} is not supported here: leave it out, or use /v1/state/{}, which has filters and pages",
                 excerpt(value),

@@ -8,6 +8,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use tidings_access::{Grants, Permission};
+use tidings_api_types::ErrorCode;
 use tidings_event::FrameView;
 use tidings_timeline::{Entry, EntryName, StateView};
 
@@ -137,8 +138,8 @@ impl Selection {
         let mut list = String::from("[");
         for (at, object) in objects.enumerate() {
             if list.len() + object.len() > LIST_BYTES_MAX {
-                return Err(ApiError::bad_request(
-                    "list_too_large",
+                return Err(ApiError::new(
+                    ErrorCode::ListTooLarge,
                     format!(
                         "the list has more than {LIST_BYTES_MAX} bytes: name a namespace or prefix, or read /v1/state/{} in pages",
                         self.endpoint.topic

@@ -4,6 +4,7 @@ use base64::engine::general_purpose::STANDARD;
 use http::{HeaderMap, HeaderValue, header};
 use percent_encoding::percent_decode_str;
 use serde_json::value::RawValue;
+use tidings_api_types::ErrorCode;
 use tidings_event::{from_cloudevent, from_cloudevent_batch, push_json_string};
 
 use super::json::publish_transaction;
@@ -111,7 +112,7 @@ fn structured(headers: &HeaderMap, body: &[u8]) -> Result<Vec<u8>, ApiError> {
 }
 
 fn malformed(message: impl Into<String>) -> ApiError {
-    ApiError::bad_request("malformed_json", message)
+    ApiError::new(ErrorCode::MalformedJson, message)
 }
 
 /// Whether the body is text in UTF-8, which the JSON format can contain as it is.

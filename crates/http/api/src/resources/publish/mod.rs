@@ -11,8 +11,9 @@ use std::sync::Arc;
 
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
-use http::{Method, StatusCode};
+use http::Method;
 use tidings_access::{Level, Right};
+use tidings_api_types::ErrorCode;
 
 use crate::access::caller::Caller;
 use crate::app::App;
@@ -52,8 +53,7 @@ pub(crate) async fn publish(
     let sequence = parse_sequence_header(&parts.headers)?;
     if sequence.is_some() && !caller.has_right(Right::Agents, Level::Write) {
         return Err(ApiError::new(
-            StatusCode::FORBIDDEN,
-            "permission_denied",
+            ErrorCode::PermissionDenied,
             "only agents number their events: use a token with the policy agent, or leave out X-Tidings-Sender",
         ));
     }
@@ -71,8 +71,8 @@ pub(crate) async fn publish(
             return Ok(ndjson::publish(app, caller, &parts.headers, sequence, body).await);
         }
         _ if sequence.is_some() => {
-            return Err(ApiError::bad_request(
-                "sender_invalid",
+            return Err(ApiError::new(
+                ErrorCode::SenderInvalid,
                 "X-Tidings-Sender requires a body of type application/json or application/x-ndjson",
             ));
         }
@@ -91,8 +91,7 @@ fn unsupported_type(found: Option<&str>) -> ApiError {
         Some(found) => format!("the Content-Type {} is not supported", excerpt(found)),
     };
     ApiError::new(
-        StatusCode::UNSUPPORTED_MEDIA_TYPE,
-        "content_type_unsupported",
+        ErrorCode::ContentTypeUnsupported,
         format!("{problem}: use one of {SUPPORTED_TYPES}"),
     )
 }

@@ -9,8 +9,9 @@ use axum::body::Body;
 use axum::response::Response;
 use bytes::{Bytes, BytesMut};
 use futures_util::future::BoxFuture;
-use http::{HeaderMap, HeaderValue, StatusCode, header};
+use http::{HeaderMap, HeaderValue, header};
 use http_body::{Body as HttpBody, Frame};
+use tidings_api_types::ErrorCode;
 use tidings_event::{NewEvent, Timestamp};
 use tidings_event_types::PayloadValidators;
 use tidings_timeline::{CommandGroup, EncodedCommands, SequenceNumber, Stamper};
@@ -19,7 +20,7 @@ use tokio::time::{Instant, Sleep, sleep, sleep_until};
 use super::published::Published;
 use super::publisher::use_relayed_publisher;
 use super::transaction::push_transaction;
-use crate::access::caller::{ACCESS_CHANGED_CODE, Caller, Revocation};
+use crate::access::caller::{Caller, Revocation};
 use crate::app::App;
 use crate::backend::timeline::{CommandResult, ProposeFailure, Submitted};
 use crate::error::ApiError;
@@ -223,7 +224,7 @@ impl LineResults {
                 self.caller = successor;
             }
             None => self.reject_rest(ApiError::unavailable(
-                ACCESS_CHANGED_CODE,
+                ErrorCode::AccessChanged,
                 "the token was revoked or has expired, and the stream ends here: send the remaining lines with a valid token",
             )),
         }
@@ -352,9 +353,7 @@ impl LineResults {
     fn reject_long_line(&mut self) {
         let limit = self.app.config.publish.line_bytes;
         self.app.metrics.publish_rejected.increment();
-        self.reject_rest(ApiError::new(
-            StatusCode::PAYLOAD_TOO_LARGE,
-            "line_too_long",
+        self.reject_rest(ApiError::new(ErrorCode::LineTooLong,
             format!(
                 "the line has more than {limit} bytes, and the stream ends here: split the transaction, and send the remaining lines again"
             ),

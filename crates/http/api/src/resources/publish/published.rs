@@ -1,10 +1,10 @@
 use axum::response::{IntoResponse, Response};
 use bytes::BytesMut;
 use http::StatusCode;
+use tidings_api_types::ErrorCode;
 use tidings_event::Index;
 use tidings_timeline::Outcome;
 
-use crate::access::caller::RESERVED_TOPIC_CODE;
 use crate::backend::timeline::CommandResult;
 use crate::error::ApiError;
 use crate::metrics::Metrics;
@@ -34,7 +34,8 @@ impl Published {
             CommandResult::Applied(outcome) => outcome,
             CommandResult::Rejected { code, message } => {
                 metrics.publish_rejected.increment();
-                return Err(ApiError::new(rejection_status(&code), code, message));
+                let status = rejection_status(&code);
+                return Err(ApiError::new(code, message).with_status(status));
             }
             CommandResult::Spooled => {
                 metrics.published_spooled.increment();
@@ -78,11 +79,11 @@ impl Published {
 }
 
 /// The status for an error code of a server.
-fn rejection_status(code: &str) -> StatusCode {
+fn rejection_status(code: &ErrorCode) -> StatusCode {
     match code {
-        "permission_denied" | RESERVED_TOPIC_CODE => StatusCode::FORBIDDEN,
-        "partly_duplicate" => StatusCode::CONFLICT,
-        code if code.ends_with("_too_large") => StatusCode::PAYLOAD_TOO_LARGE,
+        ErrorCode::PermissionDenied | ErrorCode::TopicReserved => StatusCode::FORBIDDEN,
+        ErrorCode::PartlyDuplicate => StatusCode::CONFLICT,
+        code if code.as_str().ends_with("_too_large") => StatusCode::PAYLOAD_TOO_LARGE,
         _ => StatusCode::BAD_REQUEST,
     }
 }

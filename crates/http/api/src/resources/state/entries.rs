@@ -6,11 +6,12 @@ use std::sync::Arc;
 use axum::extract::{Path, RawQuery, Request};
 use axum::response::{IntoResponse, Response};
 use bytes::{Bytes, BytesMut};
-use http::{HeaderValue, StatusCode};
+use http::HeaderValue;
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde_json::json;
 use serde_json::value::RawValue;
 use tidings_access::{Grants, Permission};
+use tidings_api_types::ErrorCode;
 use tidings_event::{
     DEFAULT_NAMESPACE, EventError, Filter, FrameView, Index, NamespaceSet, NewEvent, Rules,
     TopicSet, push_json_string,
@@ -50,8 +51,8 @@ pub(crate) async fn put(
         })
     })?;
     if !payload.get().starts_with('{') {
-        return Err(ApiError::bad_request(
-            "payload_kind",
+        return Err(ApiError::new(
+            ErrorCode::PayloadKind,
             "the body is not a JSON object: send the entry's payload as an object",
         ));
     }
@@ -89,8 +90,7 @@ async fn change(
     let cas = match query.first("cas") {
         None => None,
         Some(text) => Some(text.parse().ok().filter(|cas| *cas != u64::MAX).map(Index).ok_or_else(|| {
-            ApiError::bad_request(
-                "cas_invalid",
+            ApiError::new(ErrorCode::CasInvalid,
                 "cas is not an index: use the ModifyIndex that you have read, or 0 for an entry that must not exist",
             )
         })?),
@@ -203,8 +203,7 @@ pub(crate) async fn get(
         }
         None => {
             let error = ApiError::new(
-                StatusCode::NOT_FOUND,
-                "no_entry",
+                ErrorCode::NoEntry,
                 format!(
                     "there is no entry {:?} in topic {:?} and namespace {:?}",
                     excerpt(&key),
@@ -291,8 +290,8 @@ pub(crate) fn entry_namespace<'a>(
     query: &'a QueryParameters<'_>,
 ) -> Result<Option<&'a str>, ApiError> {
     match query.get("namespace") {
-        Some("*") => Err(ApiError::bad_request(
-            "namespace_invalid",
+        Some("*") => Err(ApiError::new(
+            ErrorCode::NamespaceInvalid,
             "an entry is in one namespace: use its name instead of *",
         )),
         given => Ok(given),
@@ -319,8 +318,8 @@ pub(crate) fn parse_per_page(app: &App, query: &QueryParameters<'_>) -> Result<u
     let per_page = match query.get("per_page") {
         None => None,
         Some(text) => Some(text.parse::<i32>().map_err(|_| {
-            ApiError::bad_request(
-                "per_page_invalid",
+            ApiError::new(
+                ErrorCode::PerPageInvalid,
                 "Expect a number for `per_page` query string parameter",
             )
         })?),
@@ -512,8 +511,8 @@ pub(crate) fn next_token(name: &EntryName) -> String {
 
 pub(crate) fn parse_token(topic: &str, token: &str) -> Result<EntryName, ApiError> {
     let invalid = || {
-        ApiError::bad_request(
-            "next_token_invalid",
+        ApiError::new(
+            ErrorCode::NextTokenInvalid,
             "invalid next_token: use the X-Nomad-NextToken header of the previous page, unchanged",
         )
     };
@@ -545,8 +544,8 @@ mod tests {
             assert_eq!(parse_token("T", &next_token(&name)).unwrap(), name);
         }
         assert_eq!(
-            parse_token("T", "x").unwrap_err().code,
-            "next_token_invalid"
+            parse_token("T", "x").unwrap_err().details.code,
+            ErrorCode::NextTokenInvalid
         );
     }
 }

@@ -6,6 +6,7 @@ use axum::extract::RawQuery;
 use axum::response::Response;
 use serde_json::{Value, json};
 use tidings_access::{Grants, Permission};
+use tidings_api_types::ErrorCode;
 use tidings_event::Index;
 use tidings_timeline::{EntryName, StateView};
 
@@ -33,8 +34,8 @@ pub(crate) async fn list(
         .first("at")
         .is_some()
     {
-        return Err(ApiError::bad_request(
-            "moment_invalid",
+        return Err(ApiError::new(
+            ErrorCode::MomentInvalid,
             "an earlier state is listed for one topic at a time: name the topic in the path",
         ));
     }

@@ -1,3 +1,5 @@
+use tidings_api_types::ErrorCode;
+
 use crate::error::ApiError;
 use crate::protocol::query_parameters::QueryParameters;
 
@@ -32,8 +34,8 @@ pub(crate) fn check_nomad_topics(query: &QueryParameters<'_>) -> Result<(), ApiE
     };
     match query.all("topic").find(is_rejected) {
         None => Ok(()),
-        Some(topic) => Err(ApiError::bad_request(
-            "topic_invalid",
+        Some(topic) => Err(ApiError::new(
+            ErrorCode::TopicInvalid,
             format!(
                 "Invalid topic query: error parsing topics: Invalid key value pair for topic, topic: {topic}"
             ),

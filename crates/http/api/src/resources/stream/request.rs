@@ -1,7 +1,8 @@
 use std::time::Duration;
 
-use http::{HeaderMap, HeaderValue, StatusCode};
+use http::{HeaderMap, HeaderValue};
 use sha2::{Digest as _, Sha256};
+use tidings_api_types::ErrorCode;
 use tidings_event::{Filter, Index, NamespaceSet, Severity};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
@@ -84,7 +85,10 @@ impl StreamRequest {
         let index = match query.get("index") {
             None => 0,
             Some(text) => parse_int(text).map_err(|error| {
-                ApiError::bad_request("index_invalid", format!("Unable to parse index: {error}"))
+                ApiError::new(
+                    ErrorCode::IndexInvalid,
+                    format!("Unable to parse index: {error}"),
+                )
             })?,
         };
         // Tidings' own clients always request progress, and Nomad's never do.
@@ -94,19 +98,17 @@ impl StreamRequest {
         let topics = parse_topics(&query, config.topics_max)?;
         caller.check_read(query.all("topic"), query.first("namespace"))?;
         let index = u64::try_from(index)
-            .map_err(|_| ApiError::bad_request("index_invalid", "Invalid index"))?;
+            .map_err(|_| ApiError::new(ErrorCode::IndexInvalid, "Invalid index"))?;
         let region = query.get("region").unwrap_or_default();
         if !region.is_empty() && region != "global" && region != app.config.region {
             return Err(ApiError::new(
-                StatusCode::INTERNAL_SERVER_ERROR,
-                "no_path_to_region",
+                ErrorCode::NoPathToRegion,
                 "No path to region",
             ));
         }
         if !config.enabled {
             return Err(ApiError::new(
-                StatusCode::INTERNAL_SERVER_ERROR,
-                "stream_disabled",
+                ErrorCode::StreamDisabled,
                 "EventBroker not configured",
             ));
         }
@@ -152,8 +154,8 @@ impl StreamRequest {
     /// Checks that the events of a format can have what the client requests.
     pub(crate) fn check_format(&self, format: Format) -> Result<(), ApiError> {
         if self.with_summaries && matches!(format, Format::CloudEvents | Format::Gluster) {
-            return Err(ApiError::bad_request(
-                "summary_invalid",
+            return Err(ApiError::new(
+                ErrorCode::SummaryInvalid,
                 "the formats cloudevents and gluster have no field for a summary: remove summary=true, or use format=frame",
             ));
         }
@@ -198,8 +200,7 @@ pub(crate) fn parse_last_index(text: &str) -> Result<Index, ApiError> {
         .filter(|last| i64::try_from(*last).is_ok())
         .map(Index)
         .ok_or_else(|| {
-            ApiError::bad_request(
-                "last_index_invalid",
+            ApiError::new(ErrorCode::LastIndexInvalid,
                 format!(
                     "the last index {:?} is not a number: use the index of the last frame that you received",
                     excerpt(text)
@@ -216,8 +217,8 @@ fn parse_start(query: &QueryParameters<'_>, index: u64) -> Result<FollowStart, A
         Some("now") => FollowStart::Now,
         Some("snapshot") => FollowStart::Snapshot,
         Some(other) => {
-            return Err(ApiError::bad_request(
-                "from_invalid",
+            return Err(ApiError::new(
+                ErrorCode::FromInvalid,
                 format!(
                     "from={} is not supported: use beginning, now or snapshot",
                     excerpt(other)
@@ -227,8 +228,8 @@ fn parse_start(query: &QueryParameters<'_>, index: u64) -> Result<FollowStart, A
     };
     // Nomad's Go client always sends an index: 0 if the caller gave none.
     if index != 0 {
-        return Err(ApiError::bad_request(
-            "from_and_index",
+        return Err(ApiError::new(
+            ErrorCode::FromAndIndex,
             "from and index exclude each other: use one of them",
         ));
     }
@@ -246,8 +247,8 @@ fn parse_format(
         Some("event") if is_websocket => Ok(Some(Format::Events)),
         Some("cloudevents") => Ok(Some(Format::CloudEvents)),
         Some("gluster") => Ok(Some(Format::Gluster)),
-        Some(other) => Err(ApiError::bad_request(
-            "format_invalid",
+        Some(other) => Err(ApiError::new(
+            ErrorCode::FormatInvalid,
             format!(
                 "format={} is not supported here: use {}frame, cloudevents or gluster",
                 excerpt(other),
@@ -269,8 +270,8 @@ fn parse_heartbeat(
         Ok(GoDuration(interval)) if !interval.is_zero() => {
             Ok(interval.max(HEARTBEAT_MIN).min(server_interval))
         }
-        _ => Err(ApiError::bad_request(
-            "heartbeat_invalid",
+        _ => Err(ApiError::new(
+            ErrorCode::HeartbeatInvalid,
             format!(
                 "heartbeat={} is not a duration: use, for example, 5s",
                 excerpt(text)
@@ -281,8 +282,8 @@ fn parse_heartbeat(
 
 fn parse_flag(query: &QueryParameters<'_>, name: &'static str) -> Result<bool, ApiError> {
     query.flag(name).map_err(|value| {
-        ApiError::bad_request(
-            "flag_invalid",
+        ApiError::new(
+            ErrorCode::FlagInvalid,
             format!("{name}={} is neither true nor false", excerpt(value)),
         )
     })

@@ -47,7 +47,7 @@ fn has_value(headers: &HeaderMap, name: HeaderName, wanted: &str) -> bool {
 /// Reports a temporary error to an `EventSource`: a stream that ends at once, after which the browser waits and connects
 /// again.
 pub(crate) fn retry_response(error: &ApiError, wait: Duration) -> Response {
-    let message = error.message.replace(['\r', '\n'], " ");
+    let message = error.details.message.replace(['\r', '\n'], " ");
     let body = format!(
         ": {} {message}\nretry: {}\n\n",
         error.status.as_u16(),

@@ -8,7 +8,8 @@ use axum::extract::{Extension, RawQuery, State};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::SinkExt;
-use http::{HeaderMap, HeaderValue, StatusCode, header};
+use http::{HeaderMap, HeaderValue, header};
+use tidings_api_types::ErrorCode;
 use tidings_event::{FrameError, FrameView, to_cloudevent};
 use tokio::task::yield_now;
 use tokio::time::timeout;
@@ -67,8 +68,7 @@ fn upgrade_required(rejection: &WebSocketUpgradeRejection) -> Response {
             "this path needs a WebSocket upgrade over HTTP/1.1: use a WebSocket client, or GET /v1/event/stream"
         }
     };
-    let status = StatusCode::UPGRADE_REQUIRED;
-    let mut response = ApiError::new(status, "upgrade_required", message).into_response();
+    let mut response = ApiError::new(ErrorCode::UpgradeRequired, message).into_response();
     let headers = response.headers_mut();
     // Required by RFC 9110 §15.5.22 and RFC 6455 §4.4.
     headers.insert(header::UPGRADE, HeaderValue::from_static("websocket"));

@@ -6,9 +6,9 @@ use std::time::{Duration, SystemTime};
 
 use axum::extract::{Path, RawQuery, Request};
 use axum::response::Response;
-use http::StatusCode;
 use serde_json::{Value, json};
 use tidings_access::{Creator, Level, Right, Token};
+use tidings_api_types::ErrorCode;
 use tidings_delivery::{
     Attempt, DeadLetter, ReceiverResponse, RegisterError, RegisteredWebhook, Webhook,
     WebhookChange, WebhookTest, WebhookTestResult, commands_to_register, commands_to_remove,
@@ -84,15 +84,15 @@ pub(crate) async fn put(
         None | Some("false") => false,
         Some("" | "true") => true,
         Some(_) => {
-            return Err(ApiError::bad_request(
-                "new_invalid",
+            return Err(ApiError::new(
+                ErrorCode::NewInvalid,
                 "new is neither true nor false: true adds a webhook, but does not change an existing one",
             ));
         }
     };
     let body = read_body(&app, request.into_body(), app.config.publish.body_bytes).await?;
     let mut change: WebhookChange = serde_json::from_slice(&body)
-        .map_err(|error| ApiError::bad_request("webhook_invalid", error.to_string()))?;
+        .map_err(|error| ApiError::new(ErrorCode::WebhookInvalid, error.to_string()))?;
     for _ in 0..ATTEMPTS_MAX {
         let view = read_latest_state(&app).await?;
         let before = existing(&view, &caller, &name)?;
@@ -156,15 +156,15 @@ fn token_as_owner(
     accessor: &str,
 ) -> Result<(String, Option<Creator>), ApiError> {
     if !caller.has_right(Right::Access, Level::Write) {
-        return Err(ApiError::bad_request(
-            "webhook_invalid",
+        return Err(ApiError::new(
+            ErrorCode::WebhookInvalid,
             "only those who manage access may name another Owner than \"self\": change the webhook with the new owner's token",
         ));
     }
     // The error does not repeat the text, which could be the token's secret.
     let token = Token::find(view, accessor).ok_or_else(|| {
-        ApiError::bad_request(
-            "webhook_invalid",
+        ApiError::new(
+            ErrorCode::WebhookInvalid,
             "Owner is neither \"self\" nor the accessor ID of a token: GET /v1/tokens lists them",
         )
     })?;
@@ -228,8 +228,8 @@ pub(crate) async fn attempts(
         None | Some("false") => false,
         Some("" | "true") => true,
         Some(_) => {
-            return Err(ApiError::bad_request(
-                "failed_invalid",
+            return Err(ApiError::new(
+                ErrorCode::FailedInvalid,
                 "failed is neither true nor false: true lists only the attempts that failed",
             ));
         }
@@ -281,8 +281,8 @@ pub(crate) async fn resend_attempt(
 
 fn attempt_id(text: &str) -> Result<u64, ApiError> {
     text.parse().map_err(|_| {
-        ApiError::bad_request(
-            "id_invalid",
+        ApiError::new(
+            ErrorCode::IdInvalid,
             "the ID is not a number: use the Id of an attempt from GET /v1/webhooks/NAME/attempts",
         )
     })
@@ -369,8 +369,8 @@ async fn resolve_dead_letters(
     let query = QueryParameters::parse(query.as_deref());
     let id = query.first("id").map(str::parse).transpose();
     let id = id.map_err(|_| {
-        ApiError::bad_request(
-            "id_invalid",
+        ApiError::new(
+            ErrorCode::IdInvalid,
             "id is not a number: use the Id of a dead letter from GET /v1/webhooks/NAME/dead",
         )
     })?;
@@ -408,8 +408,8 @@ pub(crate) async fn test(
         None | Some("false") => false,
         Some("" | "true") => true,
         Some(_) => {
-            return Err(ApiError::bad_request(
-                "everywhere_invalid",
+            return Err(ApiError::new(
+                ErrorCode::EverywhereInvalid,
                 "everywhere is neither true nor false: true tests the webhook from all servers",
             ));
         }
@@ -466,7 +466,7 @@ fn webhook_to_test(
     if body.is_empty() {
         return Ok(find(view, caller, name)?.webhook);
     }
-    let invalid = |message: String| ApiError::bad_request("webhook_invalid", message);
+    let invalid = |message: String| ApiError::new(ErrorCode::WebhookInvalid, message);
     let change: WebhookChange =
         serde_json::from_slice(body).map_err(|error| invalid(error.to_string()))?;
     let registered = existing(view, caller, &name)?.map(|it| it.webhook);
@@ -555,8 +555,7 @@ fn existing(
     let found = RegisteredWebhook::find_where(view, name, |webhook| is_visible(caller, webhook));
     if found.is_none() && !name.contains("://") && RegisteredWebhook::find(view, name).is_some() {
         return Err(ApiError::new(
-            StatusCode::CONFLICT,
-            "webhook_exists",
+            ErrorCode::WebhookExists,
             format!("the name {name:?} is taken: choose another one"),
         ));
     }
@@ -585,30 +584,31 @@ fn all_done(results: &[CommandResult]) -> Result<bool, ApiError> {
 
 fn keeps_changing() -> ApiError {
     ApiError::new(
-        StatusCode::CONFLICT,
-        "webhook_changing",
+        ErrorCode::WebhookChanging,
         "other clients keep changing this webhook: check it and try again",
     )
 }
 
 impl From<RegisterError> for ApiError {
     fn from(error: RegisterError) -> ApiError {
-        let (status, code) = match error {
+        let code = match error {
             RegisterError::Webhook(_)
             | RegisterError::OwnerLacksAccess { .. }
-            | RegisterError::FormatNeedsUpgrade => (StatusCode::BAD_REQUEST, "webhook_invalid"),
-            RegisterError::Unknown { .. } => (StatusCode::NOT_FOUND, "no_webhook"),
-            RegisterError::NoLetter { .. } => (StatusCode::NOT_FOUND, "no_dead_letter"),
-            RegisterError::NoAttempt { .. } => (StatusCode::NOT_FOUND, "no_attempt"),
-            RegisterError::EventsGone { .. } => (StatusCode::GONE, "index_gone"),
-            RegisterError::TooManyResends => (StatusCode::CONFLICT, "too_many_resends"),
-            RegisterError::Exists { .. } => (StatusCode::CONFLICT, "webhook_exists"),
-            RegisterError::TooMany => (StatusCode::INSUFFICIENT_STORAGE, "too_many_webhooks"),
-            RegisterError::Record(_) => (StatusCode::PAYLOAD_TOO_LARGE, "webhook_too_large"),
+            | RegisterError::FormatNeedsUpgrade => ErrorCode::WebhookInvalid,
+            RegisterError::Unknown { .. } => ErrorCode::NoWebhook,
+            RegisterError::NoLetter { .. } => ErrorCode::NoDeadLetter,
+            RegisterError::NoAttempt { .. } => ErrorCode::NoAttempt,
+            RegisterError::EventsGone { .. } => ErrorCode::IndexGone,
+            RegisterError::TooManyResends => ErrorCode::TooManyResends,
+            RegisterError::Exists { .. } => ErrorCode::WebhookExists,
+            RegisterError::TooMany => ErrorCode::TooManyWebhooks,
+            RegisterError::Record(_) => ErrorCode::WebhookTooLarge,
         };
-        let response = ApiError::new(status, code, error.to_string());
+        let response = ApiError::new(code, error.to_string());
         match error {
-            RegisterError::EventsGone { oldest, .. } => response.with("Oldest", oldest.get()),
+            RegisterError::EventsGone { oldest, .. } => {
+                response.with(|details| details.oldest = Some(oldest))
+            }
             _ => response,
         }
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use http::{HeaderMap, HeaderValue};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use tidings_api_types::ErrorCode;
 use tidings_event::{DEFAULT_NAMESPACE, Filter, Index};
 use tidings_history::{EntrySelection, KeySelection, Limit, Moment, Past, PastEntries, PastEntry};
 use tidings_timeline::{EntryName, StateView};
@@ -74,7 +75,7 @@ impl PageRequest {
         let prefix = query.first("prefix").unwrap_or_default();
         let is_partial_allowed = query.flag("partial").map_err(|text| {
             let message = format!("partial={} is not a flag: use true or false", excerpt(text));
-            ApiError::bad_request("partial_invalid", message)
+            ApiError::new(ErrorCode::PartialInvalid, message)
         })?;
         Ok(PageRequest {
             is_partial_allowed,

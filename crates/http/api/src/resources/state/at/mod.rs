@@ -7,8 +7,9 @@ use std::sync::Arc;
 use axum::extract::{Path, RawQuery};
 use axum::response::{IntoResponse, Response};
 use bytes::BytesMut;
-use http::{HeaderValue, StatusCode};
+use http::HeaderValue;
 use tidings_access::Permission;
+use tidings_api_types::ErrorCode;
 use tidings_event::{DEFAULT_NAMESPACE, Index};
 use tidings_history::{EntrySelection, KeySelection, Limit, Moment, MomentError, Past};
 use tidings_timeline::{Entry, EntryName, StateView};
@@ -69,7 +70,7 @@ pub(crate) async fn get(
                 excerpt(&topic),
                 excerpt(namespace)
             );
-            ApiError::new(StatusCode::NOT_FOUND, "no_entry", message).into_response()
+            ApiError::new(ErrorCode::NoEntry, message).into_response()
         }
     };
     Ok(with_moment_headers(&app, response, &view, index))
@@ -105,8 +106,8 @@ pub(crate) async fn list(
 fn parse_at(query: &QueryParameters<'_>) -> Result<Option<Moment>, ApiError> {
     let moment = parse_moment(query, "at")?;
     if moment.is_some() && query.get("index").is_some() {
-        return Err(ApiError::bad_request(
-            "moment_invalid",
+        return Err(ApiError::new(
+            ErrorCode::MomentInvalid,
             "an earlier state does not change, so there is nothing to wait for: use either at or index",
         ));
     }
