@@ -14,26 +14,26 @@ use tokio::task::{JoinHandle, yield_now};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tracing::{info, warn};
 
-use crate::allowed_networks::AllowedNetworks;
-use crate::allowed_paths::AllowedPaths;
-use crate::attempt_writer::AttemptWriter;
 use crate::breaker::Breakers;
-use crate::delivery_tracker::DeliveryTracker;
-use crate::dispatcher::{Dispatcher, PendingEvents};
 use crate::lane::{DeliveryLane, RETRY_RECORDS};
-use crate::lane_reader::LaneReader;
-use crate::notice::Notice;
-use crate::owner::ownership_of;
-use crate::progress_writer::ProgressWriter;
+use crate::network::allowed_networks::AllowedNetworks;
+use crate::records::server_assignment::{
+    ACTIVE_SERVERS_RECORD, ActiveServers, LEADER_SILENCE_MAX, SendLease, ServerMonitor,
+};
+use crate::registry::connection_check::{WebhookTest, WebhookTestResult};
+use crate::registry::owner::ownership_of;
 use crate::registry::{
     assignment_records, read_webhook, recorded_progress, to_json, webhook_version, webhook_versions,
 };
-use crate::server_assignment::{
-    ACTIVE_SERVERS_RECORD, ActiveServers, LEADER_SILENCE_MAX, SendLease, ServerMonitor,
-};
+use crate::sending::attempt_writer::AttemptWriter;
+use crate::sending::delivery_tracker::DeliveryTracker;
+use crate::sending::dispatcher::{Dispatcher, PendingEvents};
+use crate::sending::lane_reader::LaneReader;
+use crate::sending::notice::Notice;
+use crate::sending::progress_writer::ProgressWriter;
+use crate::sinks::allowed_paths::AllowedPaths;
 use crate::sinks::{Sinks, addresses};
 use crate::webhook::Webhook;
-use crate::webhook_test::{WebhookTest, WebhookTestResult};
 
 /// How often the supervisor checks the active servers and the registered webhooks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);

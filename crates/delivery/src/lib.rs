@@ -20,64 +20,46 @@
 //!
 //! To add a format, see `formats`; to add a sink, see `sinks`.
 
-mod allowed_networks;
-mod allowed_paths;
-mod attempt_log;
-mod attempt_writer;
 mod breaker;
-mod connector;
-mod dead_letters;
 mod delivery;
-mod delivery_policy;
-mod delivery_tracker;
-mod dispatcher;
 mod event_position;
 mod formats;
 mod lane;
-mod lane_reader;
-mod network_url;
-mod notice;
+mod network;
 mod outgoing_event;
-mod outgoing_proxy;
-mod owner;
-mod progress;
-mod progress_writer;
+mod records;
 mod registry;
-mod secret_removal;
 mod send_report;
-mod server_assignment;
-mod signing;
+mod sending;
 mod sinks;
-mod tls;
-mod unprocessable_run;
 mod webhook;
-mod webhook_change;
-mod webhook_test;
 
-pub use allowed_networks::AllowedNetworks;
-pub use allowed_paths::AllowedPaths;
-pub use attempt_log::{Attempt, AttemptLog};
 pub use breaker::BreakerState;
-pub use dead_letters::{DeadLetter, DeadLetters};
 pub use delivery::{Delivery, DeliveryConfig};
-pub use delivery_policy::DeliveryPolicy;
 pub use event_position::EventPosition;
-pub use notice::NOTICE_TOPIC;
-pub use outgoing_proxy::OutgoingProxy;
-pub use progress::{Disabled, Failing, LastError, Progress, RecordedProgress, WebhookState};
-pub use progress_writer::UNRECORDED_EVENTS_MAX;
+pub use network::allowed_networks::AllowedNetworks;
+pub use network::outgoing_proxy::OutgoingProxy;
+pub use records::attempt_log::{Attempt, AttemptLog};
+pub use records::dead_letters::{DeadLetter, DeadLetters};
+pub use records::progress::{
+    Disabled, Failing, LastError, Progress, RecordedProgress, WebhookState,
+};
+pub use records::server_assignment::is_server_down;
+pub use registry::connection_check::{WebhookTest, WebhookTestResult};
+pub use registry::secret_removal::commands_to_remove_secrets;
+pub use registry::webhook_change::{StartPosition, WebhookChange};
 pub use registry::{
     RegisterError, RegisteredWebhook, commands_to_register, commands_to_remove, commands_to_resend,
     commands_to_resolve_dead_letters,
 };
-pub use secret_removal::commands_to_remove_secrets;
 pub use send_report::{ReceiverResponse, SendOutcome, SendReport};
-pub use server_assignment::is_server_down;
+pub use sending::notice::NOTICE_TOPIC;
+pub use sending::progress_writer::UNRECORDED_EVENTS_MAX;
 pub use sinks::Sinks;
+pub use sinks::allowed_paths::AllowedPaths;
+pub use sinks::delivery_policy::DeliveryPolicy;
 pub use tidings_access::{Owner, OwnerKind};
 pub use webhook::{
     BATCH_MAX, Format, GIVE_UP_TRIES, GIVE_UP_TRIES_MAX, KEEP_OLD_SECRET_S, KEEP_OLD_SECRET_S_MAX,
     LANES_MAX, OldSecret, Pace, Secret, Tls, Webhook, WebhookError,
 };
-pub use webhook_change::{StartPosition, WebhookChange};
-pub use webhook_test::{WebhookTest, WebhookTestResult};

@@ -10,10 +10,9 @@ use tidings_event::{
     Expression, ExpressionError, Filter, NamespaceSet, Severity, Timestamp, TopicSet,
 };
 
-use crate::signing;
-
-use crate::network_url::{public_url, stored_url};
+use crate::network::network_url::{public_url, stored_url};
 use crate::sinks;
+use crate::sinks::http::signing;
 
 /// Longest name of a webhook, in bytes.
 const NAME_BYTES_MAX: usize = 128;

@@ -4,8 +4,8 @@ use tidings_event::Timestamp;
 use tidings_timeline::{BrokerConfig, Settings};
 
 use crate::{
-    peers::{PeersTls, Transport},
-    space::FreeSpaceProbe,
+    data_dir::space::FreeSpaceProbe,
+    transport::{stream::Transport, tls::PeersTls},
 };
 
 const KIB: usize = 1024;

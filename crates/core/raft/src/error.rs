@@ -3,7 +3,7 @@ pub(crate) use tidings_error_chain::error_chain;
 
 use tidings_store::StoreError;
 
-use crate::codec::CodecError;
+use crate::engine::codec::CodecError;
 
 /// The remedy when a majority of the servers does not respond.
 pub const RECOVERY_HINT: &str =

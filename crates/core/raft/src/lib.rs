@@ -11,7 +11,7 @@
 //! [`Replica::open`] opens a data directory, applies its log, and provides what the API needs: methods to
 //! [propose](Replica::propose) groups of commands, the [state](Replica::state) and the
 //! [broker](Replica::broker). Queued groups are batched: one log entry, one write and one sync.
-//! The consensus engine is openraft. No openraft type is public here, and `codec` defines all encodings
+//! The consensus engine is openraft. No openraft type is public here, and `engine` defines all encodings
 //! on disk.
 //!
 //! [`Replica::open_with_peers`] opens a server of a cluster. The module `peers` discovers the other
@@ -21,40 +21,22 @@
 //! event needs no thread switch between queue, disk and response.
 
 mod archive;
-mod batch_clock;
-mod codec;
 mod config;
+mod data_dir;
+mod engine;
 mod error;
 mod fault;
 mod history_chain;
-mod identity;
-mod leader_wait;
-mod log;
-mod machine;
-mod maintenance;
-mod members;
-mod network;
 mod peers;
-mod pinned;
-mod proposer;
-mod queue;
+mod proposing;
 mod read_only;
-mod rebuild;
-mod record;
 mod recovery;
 mod replica;
-mod retention;
-mod running;
-mod runtime;
-mod save_schedule;
-mod space;
-mod start;
-mod state_limit;
 mod status;
+mod storage;
 #[cfg(test)]
 mod store_suite;
-mod successor;
-mod type_config;
+mod transport;
 
 pub use archive::{
     RestoreScope, Restored, SaveHistory, SnapshotFileError, SnapshotInfo,
@@ -65,17 +47,17 @@ pub use config::{
     Clock, DiskLimits, LogCompression, PeersConfig, PeersLimits, QueueLimits, ReplicaConfig,
     VerifyHistory,
 };
+pub use data_dir::identity::stored_node_id;
+pub use data_dir::rebuild::{SetAside, set_aside};
+pub use data_dir::space::FreeSpaceProbe;
 pub use error::{OpenError, ProposeError, RECOVERY_HINT};
 pub use history_chain::{ChainLink, HistoryChain, LinesHasher};
-pub use identity::stored_node_id;
-pub use leader_wait::LeaderWait;
-pub use members::{ChangeError, ReadError};
-pub use peers::{
-    DiscoverError, PeerStream, PeersTls, ServerInfo, TcpTransport, TlsError, Transport, discover,
-};
+pub use peers::{DiscoverError, ServerInfo, discover};
+pub use proposing::leader_wait::LeaderWait;
 pub use read_only::{DirectoryLock, ReadOnlyTimeline};
-pub use rebuild::{SetAside, set_aside};
 pub use recovery::{FormerServer, Recovered, Recovery, RecoveryError};
+pub use replica::members::{ChangeError, ReadError};
 pub use replica::{Replica, Submitted};
-pub use space::FreeSpaceProbe;
 pub use status::{Member, MemberRole, PeersStatus, ReplicaStatus, Role, WaitsFor};
+pub use transport::stream::{PeerStream, TcpTransport, Transport};
+pub use transport::tls::{PeersTls, TlsError};

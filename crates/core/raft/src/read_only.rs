@@ -10,11 +10,13 @@ use tidings_timeline::{
 use tokio::sync::watch;
 
 use crate::{
-    codec,
     config::ReplicaConfig,
+    data_dir::identity,
+    engine::{
+        codec, record,
+        type_config::{Payload, StoredMembers},
+    },
     error::OpenError,
-    identity, record,
-    type_config::{Payload, StoredMembers},
 };
 
 /// What a server has stored, while its disk has no space for a [`Replica`](crate::Replica): it can be read, but not

@@ -22,15 +22,16 @@ use tidings_timeline::TimelineId;
 use tokio::runtime::Handle;
 
 use crate::{
-    codec,
     config::ReplicaConfig,
+    data_dir::{identity, rebuild},
+    engine::{
+        codec,
+        type_config::{Ballot, EntryId, LeaderId, LogEntry, Members, Payload, Peer, StoredMembers},
+    },
     error::OpenError,
     fault::Fault,
-    identity,
-    log::Log,
-    rebuild,
-    start::OpenFiles,
-    type_config::{Ballot, EntryId, LeaderId, LogEntry, Members, Payload, Peer, StoredMembers},
+    replica::start::OpenFiles,
+    storage::log::Log,
 };
 
 /// The locked data directory of a surviving server. Its methods block on the disk.

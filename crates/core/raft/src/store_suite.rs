@@ -15,11 +15,10 @@ use tokio::runtime::Handle;
 
 use crate::{
     config::{ReplicaConfig, VerifyHistory},
+    engine::type_config::{Ballot, EntryId, LogEntry, TypeConfig},
     fault::Fault,
-    log::Log,
-    machine::Machine,
-    start::OpenFiles,
-    type_config::{Ballot, EntryId, LogEntry, TypeConfig},
+    replica::start::OpenFiles,
+    storage::{log::Log, machine::Machine},
 };
 
 struct OnDisk;

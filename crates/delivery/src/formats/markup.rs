@@ -1,4 +1,4 @@
-use crate::network_url::parse_network_url;
+use crate::network::network_url::parse_network_url;
 use crate::webhook::Webhook;
 
 /// Name of the option.

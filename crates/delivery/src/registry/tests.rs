@@ -12,7 +12,7 @@ use tidings_timeline::{Batch, Settings, StateMachine};
 use super::*;
 use crate::breaker::BreakerState;
 use crate::event_position::EventPosition;
-use crate::progress::{Disabled, Failing, LastError};
+use crate::records::progress::{Disabled, Failing, LastError};
 
 thread_local! {
     /// Number of webhooks that this thread has decoded.

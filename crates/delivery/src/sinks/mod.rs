@@ -10,12 +10,15 @@
 //! A sink only sends events and reports the result. Order, retries, dead letters and progress are handled by the
 //! `Dispatcher`, in the same way for all sinks.
 
+pub(crate) mod allowed_paths;
+pub(crate) mod delivery_policy;
 mod exec;
 mod file;
-mod http;
+pub(crate) mod http;
 mod kafka;
 mod nats;
 mod sink;
+mod tls;
 mod unused_settings;
 
 use std::future::ready;
@@ -25,13 +28,13 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use tidings_event::Timestamp;
 
-use crate::allowed_networks::AllowedNetworks;
-use crate::allowed_paths::AllowedPaths;
 use crate::formats::encode_test;
-use crate::network_url::{UrlLogin, parse_network_url};
+use crate::network::allowed_networks::AllowedNetworks;
+use crate::network::network_url::{UrlLogin, parse_network_url};
 use crate::outgoing_event::OutgoingEvent;
 use crate::send_report::SendReport;
-use crate::tls::SinkTls;
+use crate::sinks::allowed_paths::AllowedPaths;
+use crate::sinks::tls::SinkTls;
 use crate::webhook::{Secret, Tls, Webhook, WebhookError};
 
 use sink::SendFuture;

@@ -12,7 +12,7 @@ pub struct ServerConfig {
     pub standby: bool,
 }
 
-/// While a cluster forms, a server remembers at most this many others (`raft/src/peers/me.rs`).
+/// While a cluster forms, a server remembers at most this many others (`raft/src/peers/known_servers.rs`).
 const BOOTSTRAP_EXPECT_MAX: u64 = 64;
 
 pub(super) static SECTION: Section = Section {

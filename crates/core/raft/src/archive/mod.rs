@@ -38,10 +38,10 @@ pub use self::{
     save::SaveHistory,
 };
 use crate::{
-    codec::{self, CodecError, SnapshotHead},
+    engine::codec::{self, CodecError, SnapshotHead},
     error::{OpenError, ProposeError},
-    members::ReadError,
-    pinned::PinnedError,
+    replica::members::ReadError,
+    storage::pinned::PinnedError,
 };
 
 /// The largest block, and the chunk size for reads and writes.
@@ -445,11 +445,11 @@ mod tests {
                 false => noise.clone(),
             };
             let covered = SnapshotHead {
-                last: Some(crate::type_config::EntryId {
-                    leader_id: crate::type_config::LeaderId { term: 1, node_id: 1 },
+                last: Some(crate::engine::type_config::EntryId {
+                    leader_id: crate::engine::type_config::LeaderId { term: 1, node_id: 1 },
                     index: 1,
                 }),
-                members: crate::type_config::StoredMembers::default(),
+                members: crate::engine::type_config::StoredMembers::default(),
                 frame: Index(frame),
             };
             let snapshot = match is_head {

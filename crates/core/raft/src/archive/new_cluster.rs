@@ -14,10 +14,14 @@ use tokio::io::AsyncRead;
 
 use super::{STATE_BYTES_MAX, SnapshotFileError, SnapshotInfo, blocking, read::ArchiveReader};
 use crate::{
-    codec::{self, SnapshotHead},
-    identity,
-    rebuild::{INCOMING_FOLDER, SERVER_FILES},
-    type_config::{Ballot, EntryId, LeaderId, Members, Peer, StoredMembers},
+    data_dir::{
+        identity,
+        rebuild::{INCOMING_FOLDER, SERVER_FILES},
+    },
+    engine::{
+        codec::{self, SnapshotHead},
+        type_config::{Ballot, EntryId, LeaderId, Members, Peer, StoredMembers},
+    },
 };
 
 /// Fills an empty data directory from a snapshot file, so that a new cluster of one server can start

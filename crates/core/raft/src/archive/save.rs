@@ -11,12 +11,11 @@ use super::{
     state_channel,
 };
 use crate::{
-    codec::{self, SnapshotHead},
+    engine::codec::{self, SnapshotHead},
     error::error_chain,
-    machine::Machine,
     peers::SegmentRecord,
-    pinned::PinnedFiles,
     replica::Replica,
+    storage::{machine::Machine, pinned::PinnedFiles},
 };
 
 /// Whether to save the history with the state.

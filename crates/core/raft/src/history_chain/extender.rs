@@ -9,10 +9,10 @@ use tokio::time::{self, Instant, MissedTickBehavior};
 use super::{LinesHasher, SegmentDigest, extend, next_frame};
 use crate::{
     config::Clock,
+    engine::type_config::TypeConfig,
     error::error_chain,
-    machine::{Machine, MachineShared},
-    queue::Queue,
-    type_config::TypeConfig,
+    proposing::queue::Queue,
+    storage::machine::{Machine, MachineShared},
 };
 
 /// How often to look for a newly sealed segment.

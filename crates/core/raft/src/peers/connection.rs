@@ -20,16 +20,19 @@ use tokio::{
 
 use super::{
     local_server::LocalServer,
-    memory_budget::ConnectionBudget,
-    message::{Greeting, Rejection, bytes_max, decode, encode, kind},
-    packet::{
-        BodyParts, Packet, PacketError, PacketWriter, READ_BUFFER_BYTES, read_packet,
-        read_small_packet, write_packet,
+    wire::{
+        memory_budget::ConnectionBudget,
+        message::{Greeting, Rejection, bytes_max, decode, encode, kind},
+        packet::{
+            BodyParts, Packet, PacketError, PacketWriter, READ_BUFFER_BYTES, read_packet,
+            read_small_packet, write_packet,
+        },
     },
-    tls,
-    transport::PeerStream,
 };
-use crate::error::error_chain;
+use crate::{
+    error::error_chain,
+    transport::{stream::PeerStream, tls},
+};
 
 /// Time limit for connecting and for exchanging greetings.
 pub(crate) const HANDSHAKE_WAIT_MAX: Duration = Duration::from_secs(3);

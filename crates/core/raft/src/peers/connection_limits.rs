@@ -29,8 +29,8 @@ use tokio::{
 };
 
 use super::{
-    message::{Rejection, RejectionReason},
     service::PeerService,
+    wire::message::{Rejection, RejectionReason},
 };
 use crate::{config::PeersLimits, error::error_chain};
 

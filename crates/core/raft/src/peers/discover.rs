@@ -5,14 +5,12 @@ use tokio::time;
 
 use super::{
     connection::{CallError, exchange_first_messages, unexpected_response, unreachable},
-    message::{
+    wire::message::{
         DiscoverRequest, DiscoverResponse, DiscoveredServer, VERSION_MAX, VERSION_MEMBERS, decode,
         encode, kind,
     },
-    secure_transport::SecureTransport,
-    tls::PeersTls,
-    transport::TcpTransport,
 };
+use crate::transport::{secure::SecureTransport, stream::TcpTransport, tls::PeersTls};
 
 /// Time limit for the response of a server.
 const ANSWER_WAIT_MAX: Duration = Duration::from_secs(3);

@@ -5,11 +5,13 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
     connection::CallError,
-    convert,
-    leadership::Leadership,
     link::Links,
     local_server::LocalServer,
-    message::{ProposeRequest, ProposeResponse, VERSION_MEMBERS, encode_with, kind},
+    membership::leadership::Leadership,
+    wire::{
+        convert,
+        message::{ProposeRequest, ProposeResponse, VERSION_MEMBERS, encode_with, kind},
+    },
 };
 use crate::{error::ProposeError, replica::Submitted};
 

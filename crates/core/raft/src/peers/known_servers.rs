@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use tidings_event::Timestamp;
 
-use super::message::{Greeting, Server, VERSION_MEMBERS};
+use super::wire::message::{Greeting, Server, VERSION_MEMBERS};
 
 /// Limits the memory that peers can fill with made-up servers.
 const SERVERS_MAX: usize = 64;

@@ -7,7 +7,7 @@ use tokio::{sync::Mutex, time::Instant};
 use super::{
     connection::{CallError, Connection, PendingResponse},
     local_server::LocalServer,
-    packet::BodyParts,
+    wire::packet::BodyParts,
 };
 
 /// First and longest delay between attempts to connect to an unreachable server.

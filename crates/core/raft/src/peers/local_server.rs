@@ -15,18 +15,20 @@ use tokio::time::Instant;
 use super::{
     connection_limits::ConnectionLimits,
     known_servers::{KnownServer, KnownServers},
-    memory_budget::MemoryBudget,
-    message::{
-        DiscoverResponse, DiscoveredServer, Greeting, Hello, HelloExtension, Rejection,
-        RejectionReason, Server, Stage, VERSION_IDS_PER_NAMESPACE, VERSION_MAX, VERSION_MIN,
+    wire::{
+        memory_budget::MemoryBudget,
+        message::{
+            DiscoverResponse, DiscoveredServer, Greeting, Hello, HelloExtension, Rejection,
+            RejectionReason, Server, Stage, VERSION_IDS_PER_NAMESPACE, VERSION_MAX, VERSION_MIN,
+        },
     },
-    secure_transport::SecureTransport,
 };
 use crate::{
     config::{Clock, PeersConfig, PeersLimits, ReplicaConfig},
-    machine::MachineShared,
+    engine::type_config::{Peer, TypeConfig},
     status::{PeersStatus, WaitsFor},
-    type_config::{Peer, TypeConfig},
+    storage::machine::MachineShared,
+    transport::secure::SecureTransport,
 };
 
 /// What this server reports about itself, and what it knows about other servers.

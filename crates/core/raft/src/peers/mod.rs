@@ -11,48 +11,33 @@
 //! There are four connections to each server, so that urgent requests, log entries, commands and snapshots do
 //! not delay each other.
 
-mod clocks;
 mod connection;
 mod connection_limits;
-mod convert;
-mod dead_leader;
 mod discover;
-mod formation;
 mod forwarder;
-mod identity_writer;
 mod known_servers;
-mod leader_tasks;
-mod leadership;
 mod link;
 mod local_server;
-mod memory_budget;
-mod message;
+mod membership;
 mod network;
-mod outage_log;
-mod packet;
-mod removal_detector;
-mod secure_transport;
 mod service;
 mod snapshot_transfer;
-mod tls;
-mod transport;
+mod wire;
 
 pub(crate) use connection::CallError;
 pub(crate) use connection_limits::accept_connections;
 pub use discover::{DiscoverError, ServerInfo, discover};
-pub(crate) use formation::Formation;
 pub(crate) use forwarder::Forwarder;
-pub(crate) use identity_writer::IdentityWriter;
-pub(crate) use leader_tasks::LeaderTasks;
-pub(crate) use leadership::Leadership;
 pub(crate) use link::Links;
 pub(crate) use local_server::LocalServer;
-pub(crate) use message::{
+pub(crate) use membership::formation::Formation;
+pub(crate) use membership::identity_writer::IdentityWriter;
+pub(crate) use membership::leader_tasks::LeaderTasks;
+pub(crate) use membership::leadership::Leadership;
+pub(crate) use membership::removal_detector::RemovalDetector;
+pub(crate) use service::PeerService;
+pub(crate) use snapshot_transfer::{PartialSnapshot, SegmentRecord, SnapshotReceiver};
+pub(crate) use wire::message::{
     ChangeRequest, ChangeResponse, MemberListRequest, MemberListResponse, ReadIndexRequest,
     ReadIndexResponse, kind,
 };
-pub(crate) use removal_detector::RemovalDetector;
-pub(crate) use service::PeerService;
-pub(crate) use snapshot_transfer::{PartialSnapshot, SegmentRecord, SnapshotReceiver};
-pub use tls::{PeersTls, TlsError};
-pub use transport::{PeerStream, TcpTransport, Transport};

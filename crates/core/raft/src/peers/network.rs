@@ -16,15 +16,17 @@ use tidings_rare_warning::warn_rarely;
 
 use super::{
     connection::CallError,
-    convert,
     link::{Link, Links, ServerLinks},
-    message::{AppendResponse, RejectionReason, kind},
     snapshot_transfer,
+    wire::{
+        convert,
+        message::{AppendResponse, RejectionReason, kind},
+    },
 };
 use crate::{
+    engine::type_config::{Ballot, Peer, TypeConfig},
     error::error_chain,
-    machine::{MachineShared, SnapshotState},
-    type_config::{Ballot, Peer, TypeConfig},
+    storage::machine::{MachineShared, SnapshotState},
 };
 
 /// Messages with log entries that may be on their way to one follower.

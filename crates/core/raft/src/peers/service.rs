@@ -16,29 +16,32 @@ use tokio::{
 use super::{
     connection::{HANDSHAKE_WAIT_MAX, require_version},
     connection_limits::UnidentifiedSlot,
-    convert, dead_leader,
-    formation::Formation,
-    leadership::Leadership,
     local_server::LocalServer,
-    memory_budget::{ConnectionBudget, MemoryPermit},
-    message::{
-        DiscoverRequest, FormationVoteRequest, FormationVoteRequestExtension,
-        FormationVoteResponse, Greeting, ProposeRequest, Rejection, RejectionReason,
-        VERSION_SNAPSHOTS, bytes_max, decode, decode_with, encode, kind,
-    },
-    packet::{
-        Packet, PacketError, PacketWriter, READ_BUFFER_BYTES, read_packet, read_small_packet,
-        write_packet,
-    },
-    secure_transport::{AcceptedStream, PeerAccess},
+    membership::{dead_leader, formation::Formation, leadership::Leadership},
     snapshot_transfer::{ChunkRequest, PendingWrite, SnapshotReceiver},
-    transport::PeerStream,
+    wire::{
+        convert,
+        memory_budget::{ConnectionBudget, MemoryPermit},
+        message::{
+            DiscoverRequest, FormationVoteRequest, FormationVoteRequestExtension,
+            FormationVoteResponse, Greeting, ProposeRequest, Rejection, RejectionReason,
+            VERSION_SNAPSHOTS, bytes_max, decode, decode_with, encode, kind,
+        },
+        packet::{
+            Packet, PacketError, PacketWriter, READ_BUFFER_BYTES, read_packet, read_small_packet,
+            write_packet,
+        },
+    },
 };
 use crate::{
+    engine::type_config::TypeConfig,
     error::{ProposeError, error_chain},
-    machine::Machine,
-    queue::{Queue, QueuedGroup},
-    type_config::TypeConfig,
+    proposing::queue::{Queue, QueuedGroup},
+    storage::machine::Machine,
+    transport::{
+        secure::{AcceptedStream, PeerAccess},
+        stream::PeerStream,
+    },
 };
 
 /// Requests of one connection that are handled at once. Others wait in the socket.

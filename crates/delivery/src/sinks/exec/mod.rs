@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use bytes::{BufMut as _, BytesMut};
 
-use crate::allowed_paths::AllowedPaths;
 use crate::outgoing_event::OutgoingEvent;
 use crate::send_report::SendReport;
+use crate::sinks::allowed_paths::AllowedPaths;
 use crate::sinks::sink::{SendFuture, Sink};
 use crate::webhook::Webhook;
 

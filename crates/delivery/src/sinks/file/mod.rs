@@ -16,9 +16,9 @@ use rustix::fs::{FlockOperation, OFlags, flock};
 use tidings_event::Timestamp;
 use tokio::task::spawn_blocking;
 
-use crate::allowed_paths::AllowedPaths;
 use crate::outgoing_event::OutgoingEvent;
 use crate::send_report::SendReport;
+use crate::sinks::allowed_paths::AllowedPaths;
 use crate::sinks::sink::{SendFuture, Sink};
 use crate::webhook::Webhook;
 

@@ -23,9 +23,10 @@ use tower::ServiceExt as _;
 
 use super::connection_limit::ConnectionLimit;
 use super::{RESPONSE_BYTES_MAX, error_chain};
-use crate::allowed_networks::AllowedNetworks;
-use crate::connector::Connector;
-use crate::tls::{self, SinkTls};
+use crate::network::allowed_networks::AllowedNetworks;
+use crate::network::connector::Connector;
+use crate::sinks::tls;
+use crate::sinks::tls::SinkTls;
 
 /// How long an idle connection stays open.
 const IDLE_MAX: Duration = Duration::from_secs(60);

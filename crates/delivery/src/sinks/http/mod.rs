@@ -5,6 +5,7 @@ mod connection;
 mod connection_limit;
 mod excerpt;
 mod otlp_response;
+pub(crate) mod signing;
 mod target;
 
 use std::fmt::Write as _;
@@ -23,7 +24,7 @@ use tokio::time::timeout;
 
 use crate::outgoing_event::OutgoingEvent;
 use crate::send_report::{SendOutcome, SendReport};
-use crate::signing::SigningKeys;
+use crate::sinks::http::signing::SigningKeys;
 use crate::sinks::sink::{SendFuture, Sink};
 use crate::webhook::{Format, Secret, Webhook};
 

@@ -1,7 +1,7 @@
 use http::Uri;
 
-use crate::network_url::parse_network_url;
-use crate::tls;
+use crate::network::network_url::parse_network_url;
+use crate::sinks::tls;
 use crate::webhook::{Format, Webhook, WebhookError};
 
 /// Checks the URL, the format and the certificates.

@@ -17,11 +17,11 @@ use tokio_rustls::rustls;
 use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 
 use super::*;
-use crate::allowed_networks::AllowedNetworks;
-use crate::allowed_paths::AllowedPaths;
-use crate::outgoing_proxy::OutgoingProxy;
+use crate::network::allowed_networks::AllowedNetworks;
+use crate::network::outgoing_proxy::OutgoingProxy;
 use crate::sinks::Sinks;
-use crate::tls::SinkTls;
+use crate::sinks::allowed_paths::AllowedPaths;
+use crate::sinks::tls::SinkTls;
 use crate::webhook::Tls;
 
 /// TLS settings for a server at `localhost` with these ALPN protocols, and its certificate in PEM.

@@ -19,8 +19,8 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use super::target::Target;
-use crate::allowed_networks::AllowedNetworks;
-use crate::tls::SinkTls;
+use crate::network::allowed_networks::AllowedNetworks;
+use crate::sinks::tls::SinkTls;
 
 /// The ID by which brokers can assign a quota.
 const CLIENT_ID: &str = "tidings";

@@ -13,12 +13,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use rskafka::protocol::record::{Record, RecordHeader};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::allowed_networks::AllowedNetworks;
 use crate::event_position::EventPosition;
+use crate::network::allowed_networks::AllowedNetworks;
 use crate::outgoing_event::OutgoingEvent;
 use crate::send_report::{SendOutcome, SendReport};
 use crate::sinks::sink::{SendFuture, Sink};
-use crate::tls::SinkTls;
+use crate::sinks::tls::SinkTls;
 use crate::webhook::Webhook;
 
 use broker::BrokerSettings;

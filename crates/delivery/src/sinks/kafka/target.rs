@@ -1,10 +1,9 @@
 use rskafka::client::{Credentials, SaslConfig};
 
-use crate::network_url::parse_network_url;
-use crate::tls;
-use crate::webhook::{Secret, Webhook, WebhookError};
-
 use super::partition::Partitioner;
+use crate::network::network_url::parse_network_url;
+use crate::sinks::tls;
+use crate::webhook::{Secret, Webhook, WebhookError};
 
 const USER: &str = "user";
 const SASL: &str = "sasl";

@@ -6,8 +6,8 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::target::Target;
-use crate::allowed_networks::AllowedNetworks;
-use crate::tls::SinkTls;
+use crate::network::allowed_networks::AllowedNetworks;
+use crate::sinks::tls::SinkTls;
 
 /// Parts of the server's errors about a subscription. The connection stays open after both.
 /// nats-server: client.go subPermissionViolation, processSubEx

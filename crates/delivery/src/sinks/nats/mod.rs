@@ -22,12 +22,12 @@ use async_nats::jetstream::{self, ErrorCode};
 use tokio::select;
 use tokio::time::timeout;
 
-use crate::allowed_networks::AllowedNetworks;
+use crate::network::allowed_networks::AllowedNetworks;
 use crate::outgoing_event::OutgoingEvent;
 use crate::send_report::{SendOutcome, SendReport};
 use crate::sinks::http::escaped_id;
 use crate::sinks::sink::{SendFuture, Sink};
-use crate::tls::SinkTls;
+use crate::sinks::tls::SinkTls;
 use crate::webhook::Webhook;
 
 use connection::Connection;

@@ -1,8 +1,8 @@
 use percent_encoding::percent_decode_str;
 
 use super::login::{Login, USER};
-use crate::network_url::parse_network_url;
-use crate::tls;
+use crate::network::network_url::parse_network_url;
+use crate::sinks::tls;
 use crate::webhook::{Webhook, WebhookError};
 
 const ACKNOWLEDGE: &str = "acknowledge";

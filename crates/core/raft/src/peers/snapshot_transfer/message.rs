@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use tidings_event::{Index, Timestamp};
 use tidings_store::{IncomingFile, SegmentDigest};
 
-use crate::peers::message::BallotBytes;
+use crate::peers::wire::message::BallotBytes;
 
 /// Offers a snapshot with its history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -115,7 +115,7 @@ mod tests {
     use serde::de::DeserializeOwned;
 
     use super::*;
-    use crate::peers::message::{decode, encode};
+    use crate::peers::wire::message::{decode, encode};
 
     fn pinned<T>(message: T, bytes: &[u8])
     where

@@ -16,17 +16,21 @@ use super::{
     message::{file_from_number, file_number},
 };
 use crate::{
-    codec::{self, SnapshotHead},
+    engine::{
+        codec::{self, SnapshotHead},
+        type_config::{Ballot, TypeConfig},
+    },
     error::error_chain,
-    machine::{
+    peers::{
+        local_server::LocalServer,
+        wire::{
+            convert,
+            message::{Rejection, RejectionReason},
+        },
+    },
+    storage::machine::{
         Machine, MachineShared, PreparedState, SavedSnapshot, SnapshotState, engine_snapshot,
     },
-    peers::{
-        convert,
-        local_server::LocalServer,
-        message::{Rejection, RejectionReason},
-    },
-    type_config::{Ballot, TypeConfig},
 };
 
 /// Disk space needed for an installation besides the files themselves: indexes, notes, file system metadata.

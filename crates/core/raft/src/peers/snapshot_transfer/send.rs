@@ -15,17 +15,23 @@ use super::{
     message::{FileNumber, file_from_number},
 };
 use crate::{
-    codec::{self, CodecError, SnapshotHead},
+    engine::{
+        codec::{self, CodecError, SnapshotHead},
+        type_config::{Ballot, TypeConfig},
+    },
     error::error_chain,
-    machine::{MachineShared, SnapshotState},
     peers::{
         connection::{CallError, Connection, PendingResponse},
-        convert,
         link::Link,
-        message::{VERSION_SNAPSHOTS, encode_with, kind},
+        wire::{
+            convert,
+            message::{VERSION_SNAPSHOTS, encode_with, kind},
+        },
     },
-    pinned::{PinnedError, PinnedFiles},
-    type_config::{Ballot, TypeConfig},
+    storage::{
+        machine::{MachineShared, SnapshotState},
+        pinned::{PinnedError, PinnedFiles},
+    },
 };
 
 /// Why a snapshot could not be sent. The engine tries again.

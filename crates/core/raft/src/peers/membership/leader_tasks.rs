@@ -1,0 +1,148 @@
+use std::{sync::Arc, time::Duration};
+
+use openraft::{ChangeMembers, Raft, ReadPolicy};
+use tidings_timeline::{CommandGroup, Settings, TimelineId};
+use tokio::time::{self, MissedTickBehavior};
+
+use super::leadership::Leadership;
+use crate::{
+    engine::type_config::TypeConfig,
+    peers::wire::message::VERSION_IDS_PER_NAMESPACE,
+    proposing::queue::Queue,
+    storage::machine::{Machine, MachineShared},
+};
+
+/// Interval between checks for due tasks.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// A server with at most this many missing entries counts as caught up.
+const LAG_ENTRIES_MAX: u64 = 16;
+
+/// Background tasks of the leader: create the timeline, record the settings, make Ids count per namespace, complete membership changes,
+/// make servers voters once they have caught up, and record new addresses.
+pub(crate) struct LeaderTasks {
+    pub leadership: Arc<Leadership>,
+    pub raft: Raft<TypeConfig, Machine>,
+    pub machine: Arc<MachineShared>,
+    pub queue: Arc<Queue>,
+    /// Settings to record when this server first becomes the leader.
+    pub settings: Option<Settings>,
+    /// See [`ReplicaConfig::allow_downgrade`](crate::ReplicaConfig::allow_downgrade).
+    pub allow_downgrade: bool,
+}
+
+impl LeaderTasks {
+    pub async fn run(mut self) {
+        let mut look = time::interval(POLL_INTERVAL);
+        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            look.tick().await;
+            if !self.raft.is_leader() {
+                continue;
+            }
+            let has_timeline = self.machine.view.load().timeline.is_some();
+            if !has_timeline || self.settings.is_some() {
+                // The state may still lack entries of earlier leaders.
+                let read = self.raft.ensure_linearizable(ReadPolicy::ReadIndex);
+                if read.await.is_err() {
+                    continue;
+                }
+                // Before the timeline exists, so that a new one remembers no Id without its namespace.
+                self.count_ids_per_namespace().await;
+                self.create_timeline().await;
+                self.apply_settings().await;
+            }
+            self.count_ids_per_namespace().await;
+            self.complete_joint_membership().await;
+            self.promote().await;
+            self.record_addresses().await;
+        }
+    }
+
+    async fn create_timeline(&self) {
+        if self.machine.view.load().timeline.is_some() {
+            return;
+        }
+        let timeline = TimelineId(tidings_platform::ulid().0);
+        let mut group = CommandGroup::new();
+        group.create_timeline(timeline);
+        if self.propose(group).await {
+            tracing::info!(%timeline, "timeline created");
+        }
+    }
+
+    /// Makes Ids count per namespace, once every member can apply that command.
+    async fn count_ids_per_namespace(&self) {
+        let local = &self.leadership.local;
+        if self.allow_downgrade
+            || self.machine.view.load().ids_per_namespace
+            || !local.all_members_support(VERSION_IDS_PER_NAMESPACE)
+        {
+            return;
+        }
+        let mut group = CommandGroup::new();
+        group.count_ids_per_namespace();
+        if self.propose(group).await {
+            tracing::debug!("event IDs count per namespace");
+        }
+    }
+
+    async fn apply_settings(&mut self) {
+        let Some(settings) = self.settings.take() else {
+            return;
+        };
+        if *self.machine.view.load().settings == settings {
+            return;
+        }
+        let mut group = CommandGroup::new();
+        group.change_settings(&settings);
+        match self.propose(group).await {
+            true => tracing::info!(?settings, "settings changed"),
+            // Retry at the next check.
+            false => self.settings = Some(settings),
+        }
+    }
+
+    /// Whether the commands were recorded.
+    async fn propose(&self, group: CommandGroup) -> bool {
+        self.queue.propose(group).await.is_ok()
+    }
+
+    async fn complete_joint_membership(&self) {
+        match self.leadership.complete_joint_membership().await {
+            Ok(true) => tracing::info!("completed an interrupted change of voters"),
+            Ok(false) => {}
+            Err(response) => tracing::debug!(?response, "a change of voters is still incomplete"),
+        }
+    }
+
+    /// Makes servers voters once they have caught up, and lets replacements take the place of the servers
+    /// that they replace.
+    async fn promote(&self) {
+        let changes = self.leadership.promotions(LAG_ENTRIES_MAX);
+        if changes.is_empty() {
+            return;
+        }
+        let change = ChangeMembers::Batch(changes);
+        match self.leadership.change_membership(change).await {
+            Ok(()) => tracing::info!("servers have caught up and take their places"),
+            // Retry at the next check.
+            Err(response) => tracing::debug!(?response, "cannot promote servers yet"),
+        }
+    }
+
+    /// Records the new names and addresses of members in the log.
+    async fn record_addresses(&self) {
+        let updated_peers = self.leadership.updated_peers();
+        if updated_peers.is_empty() {
+            return;
+        }
+        match self
+            .leadership
+            .change_membership(ChangeMembers::SetNodes(updated_peers.clone()))
+            .await
+        {
+            Ok(()) => tracing::info!(servers = ?updated_peers, "recorded new server addresses"),
+            Err(response) => tracing::debug!(?response, "cannot record new server addresses yet"),
+        }
+    }
+}

@@ -1,0 +1,6 @@
+//! openraft's two storage interfaces, on the files of `tidings-store`: the log and the state machine.
+
+pub(crate) mod log;
+pub(crate) mod machine;
+pub(crate) mod pinned;
+pub(crate) mod save_schedule;
