@@ -31,6 +31,7 @@ mod records;
 mod registry;
 mod send_report;
 mod sending;
+mod signing_secret;
 mod sinks;
 mod webhook;
 

@@ -11,8 +11,7 @@ use tidings_event::{
 };
 
 use crate::network::network_url::{public_url, stored_url};
-use crate::sinks;
-use crate::sinks::http::signing;
+use crate::signing_secret::decode_key;
 
 /// Longest name of a webhook, in bytes.
 const NAME_BYTES_MAX: usize = 128;
@@ -30,8 +29,6 @@ const BATCH_WAIT_MS_MAX: u64 = 60_000;
 pub const LANES_MAX: u16 = 64;
 /// Longest timeout of a response, in seconds.
 const TIMEOUT_S_MAX: u64 = 600;
-/// Limit of replaced secrets that still sign requests.
-const OLD_SECRETS_MAX: usize = 4;
 /// How long a replaced secret still signs requests by default, in seconds.
 pub const KEEP_OLD_SECRET_S: u64 = 24 * 3_600;
 /// Longest time for which a replaced secret can sign requests, in seconds.
@@ -297,29 +294,12 @@ impl Webhook {
     /// `None` if they can, or if the secret signs nothing.
     pub(crate) fn secret_problem(&self) -> Option<&'static str> {
         let secret = self.secret.as_ref().filter(|_| self.signs_requests())?;
-        signing::decode_key(secret.reveal()).err()
+        decode_key(secret.reveal()).err()
     }
 
     /// Whether the secret signs requests. Gluster's format uses it for tokens, and other sinks use it as a password.
     pub(crate) fn signs_requests(&self) -> bool {
         is_http(&self.url) && self.format != Format::Gluster
-    }
-
-    /// Whether all hosts and ports that this webhook connects to are also those of the other one.
-    pub(crate) fn has_receiver_of(&self, other: &Webhook) -> bool {
-        let others = sinks::addresses(other);
-        let addresses = sinks::addresses(self);
-        addresses.iter().all(|address| others.contains(address))
-    }
-
-    /// Like [`has_receiver_of`](Webhook::has_receiver_of), but the ports may differ.
-    pub(crate) fn has_host_of(&self, other: &Webhook) -> bool {
-        let host = |address: &String| address.rsplit_once(':').map(|(host, _)| host.to_owned());
-        let others: Vec<_> = sinks::addresses(other).iter().map(host).collect();
-        let addresses = sinks::addresses(self);
-        addresses
-            .iter()
-            .all(|address| others.contains(&host(address)))
     }
 
     /// The webhook as it is shown to those who may not change it. URLs of chat services and many others contain a
@@ -332,63 +312,6 @@ impl Webhook {
             }
         }
         self
-    }
-
-    /// What an operator should mend although the webhook works, as a sentence.
-    pub fn warning(&self) -> Option<String> {
-        let name = &self.name;
-        if self.lacks_secrets {
-            return Some(format!(
-                "paused, because it was restored from a snapshot without secrets: set its URL and its secrets with \
-                 tidings webhook mod {name}, then run tidings webhook resume {name}"
-            ));
-        }
-        let Some(reason) = self.secret_problem() else {
-            return sinks::unused_settings(self)
-                .first()
-                .map(ToString::to_string);
-        };
-        Some(format!(
-            "receivers with a library of Standard Webhooks cannot verify its signatures, because the secret {reason}: \
-             set a new one with tidings webhook mod {name} --generate-secret"
-        ))
-    }
-
-    /// After a change, lets the replaced secrets sign requests for `keep_s` more seconds, so that receivers have time
-    /// to get the new one. `None` is the default for a new replacement, and keeps the times of previous ones.
-    pub(crate) fn keep_old_secrets(
-        &mut self,
-        before: Option<&Webhook>,
-        keep_s: Option<u64>,
-        now: Timestamp,
-    ) {
-        let Some(current) = self.secret.clone().filter(|_| self.signs_requests()) else {
-            self.old_secrets.clear();
-            return;
-        };
-        let after = |seconds: u64| {
-            let micros = i64::try_from(seconds.saturating_mul(1_000_000)).unwrap_or(i64::MAX);
-            Timestamp::from_unix_micros(now.as_unix_micros().saturating_add(micros))
-        };
-        if let Some(keep_s) = keep_s {
-            let limit = after(keep_s);
-            self.old_secrets
-                .iter_mut()
-                .for_each(|old| old.until = old.until.min(limit));
-        }
-        let until = after(keep_s.unwrap_or(KEEP_OLD_SECRET_S));
-        // Another host does not need signatures that the previous one accepts.
-        let before = before.filter(|before| self.has_host_of(before));
-        if before.is_none() {
-            self.old_secrets.clear();
-        }
-        if let Some(secret) = before.and_then(|before| before.secret.clone()) {
-            self.old_secrets.push(OldSecret { secret, until });
-        }
-        self.old_secrets
-            .retain(|old| old.until > now && old.secret != current);
-        let surplus = self.old_secrets.len().saturating_sub(OLD_SECRETS_MAX);
-        self.old_secrets.drain(..surplus);
     }
 
     /// The default name of a webhook: its URL without the scheme, with `-` for each character that names cannot have.

@@ -8,7 +8,7 @@ use tidings_event::{Index, RouteHash, Timestamp};
 
 use crate::command::in_namespace;
 use crate::item_stream::{ItemReader, ItemWriter};
-use crate::snapshot::RestoreError;
+use crate::snapshot_format::RestoreError;
 
 /// Number of Ids in one shared chunk of [`SeenIds`].
 const CHUNK_IDS: usize = 4_096;

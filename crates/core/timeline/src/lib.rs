@@ -29,6 +29,7 @@ mod records;
 mod reports;
 mod settings;
 mod snapshot;
+mod snapshot_format;
 mod stamper;
 mod state;
 mod state_machine;
@@ -51,7 +52,8 @@ pub use records::{
 };
 pub use reports::{REPORT_WINDOW_S, Report};
 pub use settings::{RetentionSettings, Settings};
-pub use snapshot::{CapturedState, RestoreError};
+pub use snapshot::CapturedState;
+pub use snapshot_format::RestoreError;
 pub use stamper::Stamper;
 pub use state::{Entry, EntryName, StateGrowth, StateView};
 pub use state_machine::{Applied, ApplyError, StateMachine};

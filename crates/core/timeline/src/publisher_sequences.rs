@@ -33,7 +33,7 @@ use tidings_event::{Index, Timestamp};
 
 use crate::item_stream::{ItemReader, ItemWriter};
 use crate::outcome::{Outcome, Rejection};
-use crate::snapshot::RestoreError;
+use crate::snapshot_format::RestoreError;
 
 /// How long a silent publisher is remembered, in days of command time. Longer than a machine usually stays
 /// away before it comes back and resends its transactions.

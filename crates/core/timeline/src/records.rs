@@ -22,7 +22,7 @@ use thiserror::Error;
 
 use crate::item_stream::{ItemReader, ItemWriter, whole_bytes};
 use crate::outcome::{Outcome, Rejection};
-use crate::snapshot::RestoreError;
+use crate::snapshot_format::RestoreError;
 
 /// Maximum length of a record's name, in bytes.
 pub const RECORD_NAME_BYTES_MAX: usize = 1_024;

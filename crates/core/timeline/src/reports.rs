@@ -26,7 +26,7 @@ use rpds::RedBlackTreeMapSync;
 use tidings_event::{Index, Timestamp};
 
 use crate::item_stream::{ItemReader, ItemWriter};
-use crate::snapshot::RestoreError;
+use crate::snapshot_format::RestoreError;
 
 /// Maximum time between reports of the same event, in seconds. Within this time a GlusterD notices that
 /// another one has died (10 s without traffic, then 9 probes, 2 s apart).

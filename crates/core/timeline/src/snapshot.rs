@@ -8,7 +8,6 @@
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 
-use thiserror::Error;
 use tidings_event::Index;
 
 use crate::dedupe::{DedupeWindow, SeenIds};
@@ -16,22 +15,11 @@ use crate::item_stream::{ItemReader, ItemWriter};
 use crate::publisher_sequences::PublisherSequences;
 use crate::records::Records;
 use crate::reports::Reports;
+use crate::snapshot_format::{
+    RestoreError, VERSION, VERSION_NAMESPACES, VERSION_RECORDS, VERSION_REPORTS, VERSION_SEQUENCES,
+};
 use crate::state::{Entry, EntryName, StateView};
 use crate::{Settings, StateMachine, TimelineId};
-
-// Versions of the format. Stored: never change or reuse one.
-
-/// A snapshot with entries, settings and Ids.
-const VERSION: u8 = 1;
-/// Followed by the sequence numbers of publishers. Used only if there are any, so that an older agent can read
-/// all other snapshots.
-const VERSION_SEQUENCES: u8 = 2;
-/// Followed by the records. Used only if there has ever been one.
-const VERSION_RECORDS: u8 = 3;
-/// Followed by the reports. Used only if there are any.
-const VERSION_REPORTS: u8 = 4;
-/// Followed by the number of Ids that were remembered without their namespace. Used once Ids count per namespace.
-const VERSION_NAMESPACES: u8 = 5;
 
 /// The first part: timeline, newest and oldest frame, settings, and size of the newest segment.
 type Head<S> = (Option<TimelineId>, Index, Index, S, u64);
@@ -44,28 +32,6 @@ pub struct CapturedState {
     pub(crate) segment_bytes: u64,
     pub(crate) ids: SeenIds,
     pub(crate) publishers: PublisherSequences,
-}
-
-/// The snapshot cannot be restored.
-#[derive(Debug, Error)]
-pub enum RestoreError {
-    /// Another version wrote the snapshot.
-    #[error(
-        "the snapshot has version {found}, this program reads versions 1 to {VERSION_NAMESPACES}"
-    )]
-    Version {
-        /// The version found.
-        found: u8,
-    },
-    /// The content is invalid.
-    #[error("the snapshot cannot be decoded")]
-    Decode(#[source] postcard::Error),
-    /// It is empty.
-    #[error("the snapshot is empty")]
-    Empty,
-    /// Reading it failed.
-    #[error("the snapshot cannot be read")]
-    Read(#[source] io::Error),
 }
 
 impl CapturedState {

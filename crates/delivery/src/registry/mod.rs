@@ -2,6 +2,7 @@
 //! docs/decisions/2026-12-18-records-without-events.md.
 
 pub(crate) mod connection_check;
+mod kept_secrets;
 pub(crate) mod owner;
 pub(crate) mod secret_removal;
 pub(crate) mod webhook_change;

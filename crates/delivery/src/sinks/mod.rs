@@ -14,7 +14,7 @@ pub(crate) mod allowed_paths;
 pub(crate) mod delivery_policy;
 mod exec;
 mod file;
-pub(crate) mod http;
+mod http;
 mod kafka;
 mod nats;
 mod sink;

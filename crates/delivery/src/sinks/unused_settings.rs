@@ -99,3 +99,23 @@ pub(crate) fn unused_settings(webhook: &Webhook) -> Vec<UnusedSetting> {
     );
     unused
 }
+
+impl Webhook {
+    /// What an operator should correct although the webhook works, as a sentence.
+    pub fn warning(&self) -> Option<String> {
+        let name = &self.name;
+        if self.lacks_secrets {
+            return Some(format!(
+                "paused, because it was restored from a snapshot without secrets: set its URL and its secrets with \
+                 tidings webhook mod {name}, then run tidings webhook resume {name}"
+            ));
+        }
+        let Some(reason) = self.secret_problem() else {
+            return unused_settings(self).first().map(ToString::to_string);
+        };
+        Some(format!(
+            "receivers with a library of Standard Webhooks cannot verify its signatures, because the secret {reason}: \
+             set a new one with tidings webhook mod {name} --generate-secret"
+        ))
+    }
+}

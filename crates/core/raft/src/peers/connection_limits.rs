@@ -17,25 +17,13 @@ use std::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
-    time::Duration,
 };
 
 use parking_lot::Mutex;
-use tidings_rare_warning::warn_rarely;
-use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore, oneshot},
-    task::JoinSet,
-    time,
-};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
-use super::{
-    service::PeerService,
-    wire::message::{Rejection, RejectionReason},
-};
-use crate::{config::PeersLimits, error::error_chain};
-
-/// Delay after a failed accept, for example because the process has no free file descriptors.
-const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+use super::wire::message::{Rejection, RejectionReason};
+use crate::config::PeersLimits;
 
 /// Counts and limits connections.
 #[derive(Debug)]
@@ -76,7 +64,7 @@ impl ConnectionLimits {
     }
 
     /// Reserves a slot for a new connection. If there is none, evicts the oldest connection.
-    fn add_unidentified(self: &Arc<ConnectionLimits>) -> UnidentifiedSlot {
+    pub fn add_unidentified(self: &Arc<ConnectionLimits>) -> UnidentifiedSlot {
         let (evict, evicted) = oneshot::channel();
         let mut unidentified = self.unidentified.lock();
         if unidentified.slots.len() >= self.limits.unidentified_connections_max
@@ -168,36 +156,6 @@ impl Drop for UnidentifiedSlot {
         unidentified
             .slots
             .retain(|(number, _)| *number != self.number);
-    }
-}
-
-/// Accepts connections. Dropping the future closes all of them.
-pub(crate) async fn accept_connections(service: Arc<PeerService>) {
-    let transport = service.local.transport.raw.clone();
-    let mut connections = JoinSet::new();
-    loop {
-        let accepted = tokio::select! {
-            accepted = transport.accept() => accepted,
-            Some(_) = connections.join_next() => continue,
-        };
-        let (stream, address) = match accepted {
-            Ok(accepted) => accepted,
-            Err(error) => {
-                warn_rarely!(error.kind(), %error, "cannot accept a connection from another server");
-                time::sleep(ACCEPT_RETRY_DELAY).await;
-                continue;
-            }
-        };
-        let slot = service.local.connection_limits.add_unidentified();
-        let service = service.clone();
-        connections.spawn(async move {
-            if let Err(error) = service.serve(stream, slot).await {
-                // The port differs with each connection.
-                let host = address.rsplit_once(':').map(|(host, _)| host);
-                let error = error_chain(&error);
-                warn_rarely!((host, &error), %address, %error, "closed a connection from another server");
-            }
-        });
     }
 }
 

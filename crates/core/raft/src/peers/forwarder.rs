@@ -13,7 +13,7 @@ use super::{
         message::{ProposeRequest, ProposeResponse, VERSION_MEMBERS, encode_with, kind},
     },
 };
-use crate::{error::ProposeError, replica::Submitted};
+use crate::{error::ProposeError, proposing::queue::Submitted};
 
 /// Forwards commands and requests to the leader.
 pub(crate) struct Forwarder {

@@ -497,7 +497,7 @@ async fn next_packet<'r, R: AsyncRead + Unpin>(
 async fn send_rejection<W: AsyncWrite + Unpin>(writer: &mut PacketWriter<W>, error: &ServeError) {
     let rejection = match error {
         ServeError::Rejected(rejection) => rejection.clone(),
-        ServeError::Packet(error @ PacketError::MemoryLimit { .. }) => Rejection {
+        ServeError::Packet(error @ PacketError::MemoryLimit(_)) => Rejection {
             reason: RejectionReason::TooManyConnections,
             sentence: error.to_string(),
         },

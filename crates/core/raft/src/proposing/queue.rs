@@ -1,4 +1,4 @@
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::{collections::VecDeque, pin::Pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -20,6 +20,9 @@ const GATHER_TIME_MAX: Duration = Duration::from_millis(2);
 /// Size of the queued groups from which they are worth a log entry of their own: preparing more takes longer than a sync
 /// of the disk, and can happen at the same time.
 const ENTRY_BYTES_GOOD: usize = 128 << 10;
+
+/// Resolves to the outcomes of a submitted group, one for each command.
+pub type Submitted = Pin<Box<dyn Future<Output = Result<Vec<Outcome>, ProposeError>> + Send>>;
 
 /// A group that waits to become part of a log entry.
 pub(crate) struct QueuedGroup {

@@ -9,7 +9,6 @@ pub(crate) mod start;
 mod successor;
 
 use std::{
-    pin::Pin,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -36,7 +35,10 @@ use crate::{
     engine::type_config::TypeConfig,
     error::{OpenError, ProposeError, error_chain},
     peers::{Forwarder, LocalServer},
-    proposing::{leader_wait::LeaderWait, queue::QueuedGroup},
+    proposing::{
+        leader_wait::LeaderWait,
+        queue::{QueuedGroup, Submitted},
+    },
     replica::{
         running::{DRAIN_WAIT_MAX, RunningReplica, Tasks},
         start::start,
@@ -64,9 +66,6 @@ const SNAPSHOT_RETRY_INTERVAL: Duration = Duration::from_secs(2);
 pub struct Replica {
     inner: Arc<RunningReplica>,
 }
-
-/// Resolves to the outcomes of a submitted group, one for each command.
-pub type Submitted = Pin<Box<dyn Future<Output = Result<Vec<Outcome>, ProposeError>> + Send>>;
 
 impl Replica {
     /// Opens a data directory, and returns once its whole log is applied.

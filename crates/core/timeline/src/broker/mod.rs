@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use tidings_event::{Filter, Index};
+use tidings_event::Index;
 use tokio::sync::{Notify, Semaphore};
 
 use crate::{FrameBatch, HistoryReader};
@@ -191,11 +191,6 @@ impl Broker {
             RingRead::CaughtUp => Some(Vec::new()),
             RingRead::Evicted => None,
         }
-    }
-
-    /// Subscribes to all frames from `from` on that match the filter.
-    pub fn subscribe(self: &Arc<Self>, filter: Filter, from: Index) -> Subscription {
-        Subscription::new(Arc::clone(self), filter, from)
     }
 
     /// Ends all subscriptions: their next call returns [`SubscriptionError::Closed`].

@@ -70,8 +70,15 @@ pub struct Subscription {
     reading: Option<JoinHandle<Option<Result<HistoryRead, HistoryError>>>>,
 }
 
+impl Broker {
+    /// Subscribes to all frames from `from` on that match the filter.
+    pub fn subscribe(self: &Arc<Self>, filter: Filter, from: Index) -> Subscription {
+        Subscription::new(Arc::clone(self), filter, from)
+    }
+}
+
 impl Subscription {
-    pub(super) fn new(broker: Arc<Broker>, filter: Filter, from: Index) -> Subscription {
+    fn new(broker: Arc<Broker>, filter: Filter, from: Index) -> Subscription {
         let routes = filter.routes();
         let notifier = broker.router.register(routes.as_deref());
         Subscription {

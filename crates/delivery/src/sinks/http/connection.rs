@@ -17,17 +17,18 @@ use hyper::client::conn::{http1, http2};
 use hyper_rustls::HttpsConnectorBuilder;
 use hyper_util::client::legacy::connect::Connection as _;
 use hyper_util::rt::TokioExecutor;
+use tidings_error_chain::error_chain;
 use tidings_platform::BusyPoll;
 use tokio::time::Instant;
 use tower::ServiceExt as _;
 
 use super::connection_limit::ConnectionLimit;
-use super::{RESPONSE_BYTES_MAX, error_chain};
 use crate::network::allowed_networks::AllowedNetworks;
 use crate::network::connector::Connector;
-use crate::sinks::tls;
-use crate::sinks::tls::SinkTls;
+use crate::sinks::tls::{self, SinkTls};
 
+/// How much of a response body is read. After a longer one, the connection is closed.
+pub(super) const RESPONSE_BYTES_MAX: usize = 64 << 10;
 /// How long an idle connection stays open.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 

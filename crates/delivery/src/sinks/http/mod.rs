@@ -5,7 +5,7 @@ mod connection;
 mod connection_limit;
 mod excerpt;
 mod otlp_response;
-pub(crate) mod signing;
+mod signing;
 mod target;
 
 use std::fmt::Write as _;
@@ -28,16 +28,13 @@ use crate::sinks::http::signing::SigningKeys;
 use crate::sinks::sink::{SendFuture, Sink};
 use crate::webhook::{Format, Secret, Webhook};
 
-use connection::Connection;
+use connection::{Connection, RESPONSE_BYTES_MAX};
 use connection_limit::ConnectionSlot;
 use excerpt::RequestSecrets;
 
 pub(crate) use connection::Dialer;
 pub(crate) use connection_limit::ConnectionLimit;
 pub(crate) use target::{check, request_uri};
-
-/// How much of a response body is read. After a longer one, the connection is closed.
-const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
 /// Statuses by which a receiver says that it cannot process this event.
 const UNPROCESSABLE: [StatusCode; 4] = [

@@ -27,10 +27,6 @@ pub(crate) use message::{
 pub(crate) use receive::{PartialSnapshot, PendingWrite, SnapshotReceiver};
 pub(crate) use send::send;
 
-/// Bytes of a file in one message.
-pub(crate) const CHUNK_BYTES_MAX: usize = 1 << 20;
-/// Limit for an offer with the maximum number of segments, and for the response to it.
-pub(crate) const OFFER_BYTES_MAX: usize = 16 << 20;
 /// Chunks sent without a response: enough to keep both the network and the disk busy.
 const CHUNKS_IN_FLIGHT_MAX: usize = 8;
 /// Time limit for a server to check which files it already has.

@@ -9,9 +9,8 @@ use tidings_store::{IncomingFile, SnapshotOffer, StoreError, StoredState};
 use tokio::time::{self, Instant};
 
 use super::{
-    ATTEMPT_MAX, CHUNK_BYTES_MAX, CHUNK_WAIT_MAX, CHUNKS_IN_FLIGHT_MAX, ChunkRequest,
-    ChunkResponse, INSTALL_WAIT_MAX, InstallRequest, InstallResponse, OFFER_WAIT_MAX, OfferRequest,
-    OfferResponse,
+    ATTEMPT_MAX, CHUNK_WAIT_MAX, CHUNKS_IN_FLIGHT_MAX, ChunkRequest, ChunkResponse,
+    INSTALL_WAIT_MAX, InstallRequest, InstallResponse, OFFER_WAIT_MAX, OfferRequest, OfferResponse,
     message::{FileNumber, file_from_number},
 };
 use crate::{
@@ -25,7 +24,7 @@ use crate::{
         link::Link,
         wire::{
             convert,
-            message::{VERSION_SNAPSHOTS, encode_with, kind},
+            message::{CHUNK_BYTES_MAX, VERSION_SNAPSHOTS, encode_with, kind},
         },
     },
     storage::{

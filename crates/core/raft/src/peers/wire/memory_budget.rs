@@ -23,8 +23,8 @@ use tokio::{
     time,
 };
 
-use super::packet::{PacketError, SMALL_BODY_BYTES_MAX};
-
+/// The largest body before both servers have introduced themselves, and of messages without events.
+pub(crate) const SMALL_BODY_BYTES_MAX: usize = 64 << 10;
 /// Memory that each connection always has: for one small message that arrives and one that is being handled.
 const OWN_BYTES_MAX: usize = 2 * SMALL_BODY_BYTES_MAX;
 /// How long a message waits for memory. Less than the time after which the sender considers the connection
@@ -53,6 +53,17 @@ pub(crate) struct ConnectionBudget {
 pub(crate) struct MemoryPermit {
     own: Option<OwnedSemaphorePermit>,
     shared: Option<OwnedSemaphorePermit>,
+}
+
+/// The shared memory stayed in use for too long.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "messages from other servers use all of the {} MiB allowed for them: retry later, or raise \
+     peers.buffered_bytes of this server",
+    bytes_max >> 20
+)]
+pub(crate) struct MemoryLimitReached {
+    bytes_max: u64,
 }
 
 // === impl MemoryBudget ===
@@ -104,7 +115,7 @@ impl MemoryPermit {
         &mut self,
         memory: &ConnectionBudget,
         bytes: usize,
-    ) -> Result<(), PacketError> {
+    ) -> Result<(), MemoryLimitReached> {
         let units = u32::try_from(bytes.div_ceil(UNIT_BYTES)).unwrap_or(u32::MAX);
         if self.shared.is_none()
             && let Ok(more) = memory.own.clone().try_acquire_many_owned(units)
@@ -128,7 +139,7 @@ impl MemoryPermit {
             // The semaphore is never closed, so this is a timeout.
             Ok(Err(_)) | Err(_) => {
                 budget.rejected.fetch_add(1, Ordering::Relaxed);
-                Err(PacketError::MemoryLimit {
+                Err(MemoryLimitReached {
                     bytes_max: budget.bytes_max(),
                 })
             }

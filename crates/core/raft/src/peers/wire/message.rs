@@ -7,8 +7,15 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use super::packet::{BODY_BYTES_MAX, BodyParts, SMALL_BODY_BYTES_MAX};
-use crate::peers::snapshot_transfer::{CHUNK_BYTES_MAX, OFFER_BYTES_MAX};
+use super::{
+    memory_budget::SMALL_BODY_BYTES_MAX,
+    packet::{BODY_BYTES_MAX, BodyParts},
+};
+
+/// Bytes of a snapshot's file in one message.
+pub(crate) const CHUNK_BYTES_MAX: usize = 1 << 20;
+/// Limit for the offer of a snapshot with the maximum number of segments, and for the response to it.
+const OFFER_BYTES_MAX: usize = 16 << 20;
 
 /// Message kinds. Wire values: only add values, never change or reuse one.
 pub(crate) mod kind {

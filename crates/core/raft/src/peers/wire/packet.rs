@@ -18,7 +18,9 @@ use tokio::{
     time,
 };
 
-use super::memory_budget::{ConnectionBudget, MemoryPermit};
+use super::memory_budget::{
+    ConnectionBudget, MemoryLimitReached, MemoryPermit, SMALL_BODY_BYTES_MAX,
+};
 use crate::transport::secure::TLS_FIRST_BYTE;
 
 /// Starts every packet. Never change it.
@@ -27,8 +29,6 @@ const MAGIC: [u8; 2] = *b"td";
 const VERSION: u8 = 1;
 const HEADER_BYTES: usize = 16;
 
-/// The largest body before both servers have introduced themselves, and of messages without events.
-pub(crate) const SMALL_BODY_BYTES_MAX: usize = 64 << 10;
 /// The largest body of any message: one log record of maximum size, and the records sent with it.
 pub(crate) const BODY_BYTES_MAX: usize = 288 << 20;
 /// Memory allocated for a body before any of it has arrived. A peer that announces a large body gets more
@@ -88,12 +88,8 @@ pub(crate) enum PacketError {
     Truncated,
     #[error("nothing arrived for {} s in the middle of a message", BODY_PAUSE_MAX.as_secs())]
     Stalled,
-    #[error(
-        "messages from other servers use all of the {} MiB allowed for them: retry later, or raise \
-         peers.buffered_bytes of this server",
-        bytes_max >> 20
-    )]
-    MemoryLimit { bytes_max: u64 },
+    #[error(transparent)]
+    MemoryLimit(#[from] MemoryLimitReached),
 }
 
 /// Reads a small packet. Returns `None` if the connection ended between two packets.
@@ -517,7 +513,7 @@ mod tests {
         );
         let rejected = read(whole.clone()).await;
         assert!(
-            matches!(rejected, Err(PacketError::MemoryLimit { .. })),
+            matches!(rejected, Err(PacketError::MemoryLimit(_))),
             "{rejected:?}"
         );
         drop(first);
