@@ -1,3 +1,5 @@
+//! The actions of routes, what they require, and the checks that need no state: the agents' own token, origin and host.
+
 use std::net::IpAddr;
 
 use http::request::Parts;
@@ -5,6 +7,7 @@ use http::{HeaderMap, Method, header};
 use tidings_access::{Level, Permission, Right};
 use tidings_api_types::ErrorCode;
 
+use crate::access::app_token::AppRejection;
 use crate::access::own_page::{is_proxied_page, is_same_origin};
 use crate::config::HttpConfig;
 use crate::config::token::Token;
