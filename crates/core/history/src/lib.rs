@@ -29,7 +29,7 @@ mod state_at;
 mod walk;
 
 pub use count::{CELLS_MAX, Counts, Group, Grouping, Steps};
-pub use diff::{Change, Comparison, Diff, DiffError, DiffQuestion, ObjectVersion, align};
+pub use diff::{DiffError, DiffQuestion, align};
 pub use index::{IndexConfig, IndexFault, IndexStatus, Indexer, Indexes, verify_indexes};
 pub use limit::Limit;
 pub use moment::{Moment, MomentError};

@@ -50,14 +50,13 @@ pub use config::{ClientConfig, DEFAULT_ADDRESS, Token};
 pub use error::tls_failure::TlsFailure;
 pub use error::{ClientError, ConfigError, TransportCause, Tried};
 pub use lines::LINE_BYTES_MAX;
-pub use past::count::{CountGroup, CountRequest, CountStep, Counts};
-pub use past::diff::{ChangeKind, Diff, DiffRequest, FieldChange, ObjectVersion};
+pub use past::count::{CountRequest, Counts};
+pub use past::diff::DiffRequest;
 pub use past::event_pages::{EventPage, EventPages, EventsRequest};
-pub use past::history::{HistoryPage, HistoryPlace, HistoryRates, HistoryRequest};
+pub use past::history::{HistoryPlace, HistoryRequest};
 pub use past::moment::Moment;
 pub use past::selection::{SearchProgress, Selection};
 pub use publishing::emitter::{EmitError, Emitter};
-pub use publishing::publish::Published;
 pub use publishing::publish_stream::{
     Acknowledgement, Acknowledgements, PublishStreamConfig, Refused, SenderNumbers, StreamClosed,
     TransactionSender,
@@ -66,14 +65,19 @@ pub use publishing::transaction::{Transaction, TransactionError};
 pub use received::Received;
 pub use reqwest::Url;
 pub use state::at::{PastStatePage, PastStatePages};
-pub use state::entry::{Entry, PutOptions};
-pub use state::list::{ListRequest, StatePage, StatePages, StateTopic};
+pub use state::entry::PutOptions;
+pub use state::list::{ListRequest, StatePage, StatePages};
 pub use state::watch::{StateView, StateWatch};
 pub use streaming::described_event::DescribedEvent;
 pub use streaming::frame_line::FrameLine;
 pub use streaming::stream::{EventStream, StreamEvent};
 pub use streaming::stream_request::{From, StreamRequest};
 pub use tidings_api_types::ErrorCode;
+pub use tidings_api_types::events::Published;
+pub use tidings_api_types::history::{
+    ChangeKind, CountGroup, CountStep, Diff, FieldChange, HistoryPage, HistoryRates, ObjectVersion,
+};
+pub use tidings_api_types::state::{Entry, StateTopic};
 pub use tidings_event::{Description, Severity};
 pub use tls::TlsConfig;
 pub use transport::client::Client;

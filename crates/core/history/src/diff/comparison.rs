@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use serde::Serialize;
 use serde_json::value::RawValue;
+use tidings_api_types::history::FieldChange;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::align::align;
@@ -22,36 +22,16 @@ const ITEM_NAMES: [&str; 7] = ["Name", "ID", "Id", "name", "id", "Label", "DestP
 type Fields<'a> = BTreeMap<String, &'a RawValue>;
 
 /// The differences between two payloads.
-#[derive(Debug, Default, Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct Comparison {
+#[derive(Debug, Default)]
+pub(super) struct Comparison {
     /// Sorted by the names of fields, and in the order of lists.
-    pub changes: Vec<Change>,
+    pub(super) changes: Vec<FieldChange>,
     /// Number of changes in fields that change by themselves.
-    pub hidden: usize,
+    pub(super) hidden: u64,
     /// Number of changes beyond the limit.
-    #[serde(skip_serializing_if = "is_zero")]
-    pub omitted: usize,
-    #[serde(skip)]
+    pub(super) omitted: u64,
     bytes: usize,
-    #[serde(skip)]
     path: String,
-}
-
-/// A value that differs.
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct Change {
-    /// Such as `Job.TaskGroups[app].Count`.
-    pub path: String,
-    /// `added`, `removed` or `changed`.
-    pub change: &'static str,
-    /// `None` if the value was added.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub old: Option<Box<RawValue>>,
-    /// `None` if the value was removed.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub new: Option<Box<RawValue>>,
 }
 
 /// Whether changes at and below a place are listed.
@@ -60,10 +40,6 @@ enum Showing {
     All,
     UnlessVolatile,
     Nothing,
-}
-
-fn is_zero(count: &usize) -> bool {
-    *count == 0
 }
 
 impl Comparison {
@@ -178,16 +154,9 @@ impl Comparison {
         }
         let size = |value: Option<&RawValue>| value.map_or(0, |value| value.get().len());
         self.bytes += self.path.len() + size(old) + size(new);
-        self.changes.push(Change {
-            path: self.path.clone(),
-            change: match (old, new) {
-                (None, _) => "added",
-                (_, None) => "removed",
-                _ => "changed",
-            },
-            old: old.map(ToOwned::to_owned),
-            new: new.map(ToOwned::to_owned),
-        });
+        let [old, new] = [old, new].map(|value| value.map(ToOwned::to_owned));
+        self.changes
+            .push(FieldChange::new(self.path.clone(), old, new));
     }
 }
 
@@ -237,11 +206,11 @@ fn item_names(old: &[&RawValue], new: &[&RawValue]) -> Option<(Vec<String>, Vec<
 mod tests {
     use super::*;
 
-    fn changes(old: &str, new: &str, all: bool) -> (Vec<String>, usize) {
+    fn changes(old: &str, new: &str, all: bool) -> (Vec<String>, u64) {
         let comparison = Comparison::new(old, new, all);
         let text =
             |value: &Option<Box<RawValue>>| value.as_ref().map_or("-", |it| it.get()).to_owned();
-        let line = |it: &Change| format!("{} {} {}", it.path, text(&it.old), text(&it.new));
+        let line = |it: &FieldChange| format!("{} {} {}", it.path, text(&it.old), text(&it.new));
         (
             comparison.changes.iter().map(line).collect(),
             comparison.hidden,

@@ -11,19 +11,17 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use serde::Serialize;
 use thiserror::Error;
 use tidings_access::{Grants, Permission};
-use tidings_event::{
-    EventView, Filter, FrameView, Index, NamespaceSet, Timestamp, TopicSet, make_readable,
-};
+use tidings_api_types::history::{Diff, ObjectVersion};
+use tidings_event::{EventView, Filter, FrameView, Index, NamespaceSet, TopicSet, make_readable};
 use tidings_timeline::StateView;
 
 use crate::entry_effect::Effect;
 use crate::moment::{Moment, MomentError, scan_completely, visible_events};
 use crate::{Limit, Past};
 pub use align::align;
-pub use comparison::{Change, Comparison};
+use comparison::Comparison;
 
 /// Number of other namespaces that an error names.
 const NAMESPACES_MAX: usize = 10;
@@ -47,40 +45,10 @@ pub struct DiffQuestion {
     pub grants: Arc<Grants>,
 }
 
-/// The differences between two versions of an object.
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct Diff {
-    /// The object's topic.
-    pub topic: String,
-    /// The object's namespace.
-    pub namespace: String,
-    /// The object's key.
-    pub key: String,
-    /// The old version; `None` if there is none.
-    pub from: Option<ObjectVersion>,
-    /// The new version.
-    pub to: ObjectVersion,
-    /// What differs.
-    #[serde(flatten)]
-    pub comparison: Comparison,
-}
-
-/// An event of an object.
-#[derive(Clone, Debug, Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct ObjectVersion {
-    /// The event's index.
-    pub index: Index,
-    /// The event's time.
-    pub time: Timestamp,
-    /// The event's type.
-    #[serde(rename = "Type")]
-    pub r#type: String,
-    /// Whether the event deleted the object, which then has no fields.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub deleted: bool,
-    #[serde(skip)]
+/// An event of an object, with its payload.
+#[derive(Clone)]
+struct Version {
+    event: ObjectVersion,
     payload: String,
 }
 
@@ -103,16 +71,13 @@ pub enum DiffError {
     Moment(#[from] MomentError),
 }
 
-impl ObjectVersion {
-    fn of(event: &EventView<'_>) -> ObjectVersion {
+impl Version {
+    fn of(event: &EventView<'_>) -> Version {
         let deleted = Effect::of(event) == Some(Effect::Deleted);
         let payload = if deleted { "null" } else { event.payload() };
         let readable = make_readable(payload.as_bytes()).and_then(|it| String::from_utf8(it).ok());
-        ObjectVersion {
-            index: event.index(),
-            time: event.time(),
-            r#type: event.type_().into_owned(),
-            deleted,
+        Version {
+            event: ObjectVersion::new(event, deleted),
             payload: readable.unwrap_or_else(|| payload.to_owned()),
         }
     }
@@ -163,14 +128,11 @@ impl Past {
             (None, Some(_)) => Comparison::new("null", &to.payload, question.all),
             (None, None) => Comparison::default(),
         };
-        Ok(Diff {
-            topic: question.topic.clone(),
-            namespace,
-            key: question.key.clone(),
-            from,
-            to,
-            comparison,
-        })
+        let (topic, key) = (question.topic.clone(), question.key.clone());
+        let mut diff = Diff::new(topic, namespace, key, from.map(|from| from.event), to.event);
+        (diff.changes, diff.hidden, diff.omitted) =
+            (comparison.changes, comparison.hidden, comparison.omitted);
+        Ok(diff)
     }
 }
 
@@ -228,14 +190,14 @@ impl Versions<'_> {
         &self,
         namespace: &str,
         until: Moment,
-        mut each: impl FnMut(ObjectVersion) -> ControlFlow<()>,
+        mut each: impl FnMut(Version) -> ControlFlow<()>,
     ) -> Result<(), MomentError> {
         let DiffQuestion { topic, key, .. } = self.question;
         let question = until.question(self.filter(namespace), self.view.index)?;
         let oldest = self.past.history().oldest();
         let is_ended = scan_completely(self.past, &question, self.limit, |event| {
             match event.key() == *key && event.namespace() == namespace {
-                true => each(ObjectVersion::of(event)),
+                true => each(Version::of(event)),
                 false => ControlFlow::Continue(()),
             }
         })?;
@@ -248,13 +210,13 @@ impl Versions<'_> {
             && let Some(event) = frame.events().first()
             && event.time() < question.times.end
         {
-            let _ = each(ObjectVersion::of(event));
+            let _ = each(Version::of(event));
         }
         Ok(())
     }
 
     /// The last version up to a moment.
-    fn at(&self, namespace: &str, moment: Moment) -> Result<Option<ObjectVersion>, MomentError> {
+    fn at(&self, namespace: &str, moment: Moment) -> Result<Option<Version>, MomentError> {
         let mut found = None;
         self.visit(namespace, moment, |version| {
             found = Some(version);
@@ -268,16 +230,17 @@ impl Versions<'_> {
         &self,
         namespace: &str,
         until: Moment,
-    ) -> Result<(Option<ObjectVersion>, Option<ObjectVersion>), MomentError> {
+    ) -> Result<(Option<Version>, Option<Version>), MomentError> {
         let mut pair = (None, None);
-        let mut newer: Option<ObjectVersion> = None;
+        let mut newer: Option<Version> = None;
         self.visit(namespace, until, |older| {
             match newer.take() {
                 None => pair.1 = Some(older.clone()),
                 Some(newer) => {
                     let comparison =
                         Comparison::new(&older.payload, &newer.payload, self.question.all);
-                    if older.deleted != newer.deleted || !comparison.changes.is_empty() {
+                    if older.event.deleted != newer.event.deleted || !comparison.changes.is_empty()
+                    {
                         pair = (Some(older), Some(newer));
                         return ControlFlow::Break(());
                     }

@@ -37,7 +37,11 @@ impl Default for Schemas {
         let generator = |settings: SchemaSettings| Rc::new(RefCell::new(settings.into_generator()));
         Schemas {
             requests: generator(settings.clone().for_deserialize()),
-            responses: generator(settings.for_serialize()),
+            responses: generator(
+                settings
+                    .for_serialize()
+                    .with_transform(RecursiveTransform(forbid_omitted_nulls)),
+            ),
         }
     }
 }
@@ -67,6 +71,41 @@ fn schema_of<T: JsonSchema>(generator: &mut SchemaGenerator) -> Value {
     // Some tools reject the schema `true`.
     schema.ensure_object();
     schema.to_value()
+}
+
+/// A response omits an optional field, and does not send `null` for it.
+fn forbid_omitted_nulls(schema: &mut Schema) {
+    let required = schema
+        .get("required")
+        .and_then(Value::as_array)
+        .cloned()
+        .unwrap_or_default();
+    let properties = schema.get_mut("properties").and_then(Value::as_object_mut);
+    for (name, property) in properties.into_iter().flatten() {
+        let Some(property) = property
+            .as_object_mut()
+            .filter(|_| required.iter().all(|it| it != name))
+        else {
+            continue;
+        };
+        if property.get("default").is_some_and(Value::is_null) {
+            property.remove("default");
+        }
+        for keyword in ["type", "enum", "anyOf"] {
+            let Some(Value::Array(choices)) = property.get_mut(keyword) else {
+                continue;
+            };
+            choices.retain(|it| !it.is_null() && it != "null" && it["type"] != "null");
+            match (keyword, choices.clone().as_slice()) {
+                ("type", [only]) => property[keyword] = only.clone(),
+                ("anyOf", [Value::Object(only)]) => {
+                    property.remove(keyword);
+                    property.extend(only.clone());
+                }
+                _ => {}
+            }
+        }
+    }
 }
 
 /// Removes what only concerns Rust: line breaks of comments, sizes of numbers, and defaults of required fields.

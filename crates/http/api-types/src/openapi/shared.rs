@@ -29,18 +29,27 @@ impl Operation {
     /// The same filter as that of the event stream.
     pub(crate) fn filtered(&mut self) -> &mut Self {
         self.query::<Vec<String>>("topic", "As for the event stream; may be repeated.")
-            .query_with(
-                "namespace",
-                "A namespace, or * for all.",
-                json!({ "type": "string", "default": "default" }),
-            )
-            .query_with(
-                "filter",
-                "A CEL expression, as for the event stream.",
-                json!({ "type": "string", "maxLength": 2048 }),
-            )
-            .with_search()
-            .with_severity()
+            .with_namespace("A namespace, or * for all.")
+            .with_filter("A CEL expression, as for the event stream.")
+    }
+
+    pub(crate) fn with_namespace(&mut self, description: &str) -> &mut Self {
+        self.query_with(
+            "namespace",
+            description,
+            json!({ "type": "string", "default": "default" }),
+        )
+    }
+
+    /// The parameters that select events by their content: `filter`, which has this description, `search` and `severity`.
+    pub(crate) fn with_filter(&mut self, description: &str) -> &mut Self {
+        self.query_with(
+            "filter",
+            description,
+            json!({ "type": "string", "maxLength": 2048 }),
+        )
+        .with_search()
+        .with_severity()
     }
 
     pub(crate) fn with_search(&mut self) -> &mut Self {

@@ -6,7 +6,7 @@ use super::operation::{
     json_response, operation, path_parameter, query_parameter, text_error, with_errors,
     with_index_headers,
 };
-use crate::resources::nomad_api::{ENDPOINTS, Endpoint, Form, Selector};
+use tidings_api_types::nomad::{ENDPOINTS, Endpoint, Form, Selector};
 
 pub(super) fn paths() -> Value {
     let mut paths = json!({ "/v1/agent/self": { "get": agent() } });

@@ -7,6 +7,7 @@ use axum::handler::Handler;
 use axum::response::Response;
 use axum::routing::{self, MethodRouter};
 use http::{HeaderMap, Method, Uri};
+use tidings_api_types::nomad::ENDPOINTS;
 
 use crate::access::authorizer::Action;
 use crate::app::App;
@@ -150,7 +151,7 @@ pub(crate) fn table() -> Vec<Route> {
         get("/v1/openapi.json", ReadDescription, status::description).local(),
         get("/v1/agent/self", ReadOwn, nomad_api::agent),
     ];
-    routes.extend(nomad_api::ENDPOINTS.iter().map(|endpoint| get(endpoint.path, ReadState, nomad_api::read)));
+    routes.extend(ENDPOINTS.iter().map(|endpoint| get(endpoint.path, ReadState, nomad_api::read)));
     routes
 }
 

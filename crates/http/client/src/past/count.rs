@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+use tidings_api_types::history::{CountGroup, CountPart, CountStep};
 use tidings_event::{Index, Timestamp};
 
 use crate::error::ClientError;
@@ -69,49 +70,6 @@ pub struct Counts {
     pub notice: Option<String>,
 }
 
-/// Events that have the same values.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[serde(rename_all = "PascalCase")]
-#[non_exhaustive]
-pub struct CountGroup {
-    /// JSON of each field's value: a string, a number, a boolean, or null if the events lack the field.
-    pub values: Vec<Box<RawValue>>,
-    /// Number of events.
-    pub count: u64,
-    /// The steps that have events, oldest first.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub steps: Vec<CountStep>,
-}
-
-/// A group's events in one step of time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(rename_all = "PascalCase")]
-#[non_exhaustive]
-pub struct CountStep {
-    /// Start of the step.
-    pub time: Timestamp,
-    /// Number of events.
-    pub count: u64,
-}
-
-/// One response.
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Part {
-    #[serde(default)]
-    by: Vec<String>,
-    step_ms: Option<u64>,
-    total: u64,
-    #[serde(default)]
-    other: u64,
-    groups: Vec<CountGroup>,
-    oldest: Index,
-    newest: Index,
-    to: Index,
-    more: bool,
-    notice: Option<String>,
-}
-
 /// The groups of all parts so far, by the JSON of their values.
 #[derive(Default)]
 struct Sums {
@@ -149,7 +107,7 @@ impl CountRequest {
     }
 }
 
-impl PartialAnswer for Part {
+impl PartialAnswer for CountPart {
     fn newest(&self) -> Index {
         self.newest
     }
@@ -238,7 +196,7 @@ async fn read_part(
     reader: &mut HistoryReader,
     parameters: &Parameters,
     part_time: Duration,
-) -> Result<Part, ClientError> {
+) -> Result<CountPart, ClientError> {
     let path = ["v1", "history", "count"];
     let part = reader.get(&path, parameters, part_time).await;
     part.map_err(|error| match error.last_try() {
@@ -283,12 +241,12 @@ impl Sums {
 
     /// The groups by size, and those of equal size by their values.
     fn into_groups(self) -> Vec<CountGroup> {
-        let groups = self.groups.into_values().map(|sum| CountGroup {
-            values: sum.values,
-            count: sum.count,
-            steps: (sum.steps.into_iter())
-                .map(|(time, count)| CountStep { time, count })
-                .collect(),
+        let groups = self.groups.into_values().map(|sum| {
+            let steps = sum
+                .steps
+                .into_iter()
+                .map(|(time, count)| CountStep::new(time, count));
+            CountGroup::new(sum.values, sum.count, steps.collect())
         });
         let mut groups: Vec<CountGroup> = groups.collect();
         groups.sort_by_key(|group| std::cmp::Reverse(group.count));

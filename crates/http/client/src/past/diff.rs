@@ -3,10 +3,8 @@
 use std::time::Duration;
 
 use reqwest::Method;
-use serde::{Deserialize, Deserializer, Serialize};
-use serde_json::value::RawValue;
 use tidings_api_types::ErrorCode;
-use tidings_event::{Index, Timestamp};
+use tidings_api_types::history::Diff;
 
 use crate::error::ClientError;
 use crate::past::moment::{Moment, search_time};
@@ -45,94 +43,6 @@ impl DiffRequest {
             timeout: None,
         }
     }
-}
-
-/// The differences between two versions of an object.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-#[non_exhaustive]
-pub struct Diff {
-    /// The object's topic.
-    pub topic: String,
-    /// The object's namespace.
-    pub namespace: String,
-    /// The object's key.
-    pub key: String,
-    /// The old version; `None` if there is none.
-    pub from: Option<ObjectVersion>,
-    /// The new version.
-    pub to: ObjectVersion,
-    /// The values that differ.
-    pub changes: Vec<FieldChange>,
-    /// Number of changes in fields that change by themselves.
-    pub hidden: u64,
-    /// Number of changes beyond the agent's limit.
-    #[serde(default, skip_serializing_if = "is_zero")]
-    pub omitted: u64,
-}
-
-/// An event with the topic, namespace and key of an object.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-#[non_exhaustive]
-pub struct ObjectVersion {
-    /// The event's index.
-    pub index: Index,
-    /// The event's time.
-    pub time: Timestamp,
-    /// The event's type.
-    #[serde(rename = "Type")]
-    pub r#type: String,
-    /// Whether the event deleted the object, which then has no fields.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub deleted: bool,
-}
-
-/// A value that differs between two versions.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-#[non_exhaustive]
-pub struct FieldChange {
-    /// Such as `Job.TaskGroups[app].Count`.
-    pub path: String,
-    /// What happened to the value.
-    pub change: ChangeKind,
-    /// The old value; `None` if it was added.
-    #[serde(
-        default,
-        deserialize_with = "keep_null",
-        skip_serializing_if = "Option::is_none"
-    )]
-    pub old: Option<Box<RawValue>>,
-    /// The new value; `None` if it was removed.
-    #[serde(
-        default,
-        deserialize_with = "keep_null",
-        skip_serializing_if = "Option::is_none"
-    )]
-    pub new: Option<Box<RawValue>>,
-}
-
-/// What happened to a value.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-#[non_exhaustive]
-pub enum ChangeKind {
-    /// Only the new version has it.
-    Added,
-    /// Only the old version has it.
-    Removed,
-    /// Both versions have it.
-    Changed,
-}
-
-fn is_zero(count: &u64) -> bool {
-    *count == 0
-}
-
-/// Reads `null` as a value, and not as a missing one.
-fn keep_null<'de, D: Deserializer<'de>>(json: D) -> Result<Option<Box<RawValue>>, D::Error> {
-    Box::<RawValue>::deserialize(json).map(Some)
 }
 
 impl Client {

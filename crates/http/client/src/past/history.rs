@@ -1,9 +1,8 @@
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use reqwest::Method;
-use serde::Deserialize;
-use tidings_event::{Frame, Index, Timestamp, filter_with_search};
+use tidings_api_types::history::{HistoryPage, HistoryRates};
+use tidings_event::{Index, Timestamp, filter_with_search};
 
 use crate::error::ClientError;
 use crate::transport::client::{Client, ServerClient};
@@ -37,37 +36,6 @@ pub enum HistoryPlace {
     Before(Index),
     /// The oldest frames after this index.
     After(Index),
-}
-
-/// Consecutive matching frames, oldest first. The agent searches a limited part of the history for a page, so a
-/// page of a selective filter may be empty. To continue, request the page before `from` or after `to`.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct HistoryPage {
-    /// Index of the oldest retained frame.
-    pub oldest: Index,
-    /// Index of the newest frame.
-    pub newest: Index,
-    /// First index of the searched part.
-    pub from: Index,
-    /// Last index of the searched part.
-    pub to: Index,
-    /// The matching frames in it.
-    pub frames: Vec<Frame>,
-}
-
-/// Number of events of each topic in equal time steps.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct HistoryRates {
-    /// Start of the first step.
-    pub from: Timestamp,
-    /// Length of a step in milliseconds.
-    pub step_ms: u64,
-    /// For each step: whether the numbers are exact and not estimated.
-    pub exact: Vec<bool>,
-    /// For each topic, the number of events in each step. The empty name stands for all topics that are not listed.
-    pub topics: BTreeMap<String, Vec<u64>>,
 }
 
 impl Client {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use thiserror::Error;
+use tidings_api_types::events::Published;
 use tidings_event::Index;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
@@ -13,7 +14,6 @@ use tokio::time::{Instant, sleep, timeout_at};
 use ulid::Ulid;
 
 use crate::backoff::Backoff;
-use crate::publishing::publish::Published;
 use crate::publishing::transaction::Transaction;
 
 /// First and longest delay before a retry.

@@ -5,8 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use reqwest::Method;
 use reqwest::header::CONTENT_TYPE;
-use serde::Deserialize;
-use tidings_event::Index;
+use tidings_api_types::events::Published;
 use tokio::time::Instant;
 
 use crate::backoff::{self, Backoff};
@@ -14,46 +13,6 @@ use crate::error::{ClientError, Tried};
 use crate::publishing::attempt_time::AttemptTime;
 use crate::publishing::transaction::Transaction;
 use crate::transport::client::{Client, ServerClient};
-
-/// A durable transaction.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "Answer")]
-pub struct Published {
-    /// Its index on the timeline; [`Index::ZERO`] if it is `spooled`.
-    pub index: Index,
-    /// Whether it was already on the timeline: a transaction with the same ids has been published before.
-    pub duplicate: bool,
-    /// Whether it is in an agent's spool, because the agent reaches no server. The agent forwards it to the timeline later,
-    /// exactly once and in order.
-    pub spooled: bool,
-}
-
-/// JSON format of [`Published`].
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Answer {
-    #[serde(default)]
-    index: Option<Index>,
-    #[serde(default)]
-    duplicate: bool,
-    #[serde(default)]
-    spooled: bool,
-}
-
-impl TryFrom<Answer> for Published {
-    type Error = &'static str;
-
-    fn try_from(answer: Answer) -> Result<Published, &'static str> {
-        if answer.index.is_none() && !answer.spooled {
-            return Err("neither Index nor Spooled");
-        }
-        Ok(Published {
-            index: answer.index.unwrap_or_default(),
-            duplicate: answer.duplicate,
-            spooled: answer.spooled,
-        })
-    }
-}
 
 impl Client {
     /// Publishes a transaction and waits until it is durable.

@@ -25,6 +25,7 @@ use reqwest::{Body, Method, Response};
 use serde::Deserialize;
 use thiserror::Error;
 use tidings_api_types::ErrorDetails;
+use tidings_api_types::events::Published;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -33,7 +34,7 @@ use crate::backoff::{self, Backoff};
 use crate::error::{ClientError, Tried, is_transient_code};
 use crate::lines::LineSplitter;
 use crate::publishing::attempt_time::AttemptTime;
-use crate::publishing::publish::{Published, wait_before_retry};
+use crate::publishing::publish::wait_before_retry;
 use crate::publishing::transaction::Transaction;
 use crate::transport::client::{Client, ServerClient};
 

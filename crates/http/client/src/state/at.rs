@@ -7,11 +7,11 @@ use percent_encoding::percent_decode_str;
 use reqwest::Method;
 use reqwest::header::HeaderMap;
 use tidings_api_types::ErrorCode;
+use tidings_api_types::state::Entry;
 use tidings_event::Index;
 
 use crate::error::ClientError;
 use crate::past::moment::{Moment, search_time};
-use crate::state::entry::Entry;
 use crate::state::list::{ListRequest, header_text, next_page_token};
 use crate::transport::client::{Client, RESPONSE_BYTES_MAX, ServerClient};
 

@@ -4,33 +4,13 @@ use std::future::Future;
 
 use reqwest::Method;
 use reqwest::header::CONTENT_TYPE;
-use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use tidings_api_types::ErrorCode;
-use tidings_event::{Index, Timestamp};
+use tidings_api_types::state::{Changed, Entry};
+use tidings_event::Index;
 
 use crate::error::ClientError;
 use crate::transport::client::{Client, ServerClient};
-
-/// An entry of the state. Topic, namespace and key identify it.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct Entry {
-    /// Its topic.
-    pub topic: String,
-    /// Its namespace.
-    pub namespace: String,
-    /// Its key.
-    pub key: String,
-    /// Index of the event that created it.
-    pub create_index: Index,
-    /// Index of its last change, for `compare_and_set`.
-    pub modify_index: Index,
-    /// Time of its last change.
-    pub time: Timestamp,
-    /// Its value: a JSON object, unchanged.
-    pub payload: Box<RawValue>,
-}
 
 /// Options for changes of an entry.
 #[derive(Clone, Debug, Default)]
@@ -41,13 +21,6 @@ pub struct PutOptions {
     pub compare_and_set: Option<Index>,
     /// Type of the event that reports the change. `None` selects `EntryPut`.
     pub event_type: Option<String>,
-}
-
-/// Response to a change.
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Changed {
-    index: Index,
 }
 
 impl Client {

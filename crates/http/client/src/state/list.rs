@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use reqwest::Method;
 use reqwest::header::HeaderMap;
-use serde::{Deserialize, Serialize};
+use tidings_api_types::state::{Entry, StateTopic, StateTopics};
 use tidings_event::Index;
 
 use crate::error::ClientError;
-use crate::state::entry::Entry;
 use crate::transport::client::{Client, ServerClient};
 
 /// Blocking queries may take up to a sixteenth longer than requested (Nomad: `rpc.go`, `JitterFraction`).
@@ -38,19 +37,6 @@ pub struct StatePage {
     pub next_token: Option<String>,
 }
 
-/// A topic that has entries.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-#[non_exhaustive]
-pub struct StateTopic {
-    /// Name of the topic.
-    pub topic: String,
-    /// Number of its entries.
-    pub entries: u64,
-    /// Index of its last change.
-    pub modify_index: Index,
-}
-
 /// Iterates over the pages of a list.
 #[derive(Debug)]
 pub struct StatePages {
@@ -77,15 +63,10 @@ impl Client {
         &self,
         namespace: Option<&str>,
     ) -> Result<Vec<StateTopic>, ClientError> {
-        #[derive(Deserialize)]
-        #[serde(rename_all = "PascalCase")]
-        struct Topics {
-            topics: Vec<StateTopic>,
-        }
         let query = &self.namespace_query(namespace);
         let ask = |server: ServerClient| async move {
             let url = server.url(&["v1", "state"], query);
-            let topics: Topics = server
+            let topics: StateTopics = server
                 .exchange_json(server.request(Method::GET, url))
                 .await?;
             Ok(topics.topics)

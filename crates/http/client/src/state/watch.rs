@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use tidings_api_types::state::Entry;
 use tidings_event::Index;
 use tokio::time::Instant;
 
 use crate::backoff::Backoff;
 use crate::error::ClientError;
 use crate::publishing::publish::wait_before_retry;
-use crate::state::entry::Entry;
 use crate::state::list::{Blocking, ListRequest};
 use crate::transport::client::Client;
 

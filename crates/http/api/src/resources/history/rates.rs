@@ -6,8 +6,9 @@ use std::time::{Duration, SystemTime};
 
 use axum::extract::RawQuery;
 use axum::response::Response;
-use serde_json::{Map, Value, json};
+use serde_json::json;
 use tidings_api_types::ErrorCode;
+use tidings_api_types::history::HistoryRates;
 use tidings_event::Timestamp;
 use tidings_go_format::GoDuration;
 use tidings_history::{RateSpan, RateStep};
@@ -42,11 +43,11 @@ pub(crate) async fn rates(
         Ok(past.rates(span, &filter, (&event_times, timeline), limit)?)
     });
     let steps = steps.await?;
-    let rates = json!({
-        "From": Timestamp::from_unix_micros(span.from).to_string(),
-        "StepMs": span.step / 1000,
-        "Exact": steps.iter().map(|step| step.is_exact).collect::<Vec<_>>(),
-        "Topics": by_topic(&steps),
+    let rates = json!(HistoryRates {
+        from: Timestamp::from_unix_micros(span.from),
+        step_ms: span.step.unsigned_abs() / 1000,
+        exact: steps.iter().map(|step| step.is_exact).collect(),
+        topics: by_topic(&steps),
     });
     Ok(respond(&app, format!("{rates}\n")))
 }
@@ -84,7 +85,7 @@ fn parse_span(query: &QueryParameters<'_>, now: Timestamp) -> Result<RateSpan, A
 }
 
 /// Maps each topic to its number of events in each step. The empty name sums up all but the most frequent topics.
-fn by_topic(steps: &[RateStep]) -> Value {
+fn by_topic(steps: &[RateStep]) -> BTreeMap<String, Vec<u64>> {
     let mut totals: BTreeMap<&str, f64> = BTreeMap::new();
     for (topic, count) in steps.iter().flat_map(|step| &step.events) {
         *totals.entry(topic).or_default() += count;
@@ -92,7 +93,7 @@ fn by_topic(steps: &[RateStep]) -> Value {
     let mut frequent: Vec<(&str, f64)> = totals.into_iter().collect();
     frequent.sort_by(|one, other| other.1.total_cmp(&one.1));
     let rest = frequent.split_off(frequent.len().min(TOPICS_MAX));
-    let counts = |topics: &[(&str, f64)]| -> Value {
+    let counts = |topics: &[(&str, f64)]| -> Vec<u64> {
         let of_step = |step: &RateStep| -> f64 {
             let counts = topics
                 .iter()
@@ -104,12 +105,12 @@ fn by_topic(steps: &[RateStep]) -> Value {
             .map(|step| of_step(step).round() as u64)
             .collect()
     };
-    let mut topics = Map::new();
+    let mut topics = BTreeMap::new();
     for topic in &frequent {
         topics.insert(topic.0.to_owned(), counts(std::slice::from_ref(topic)));
     }
     if !rest.is_empty() {
         topics.insert(String::new(), counts(&rest));
     }
-    Value::Object(topics)
+    topics
 }

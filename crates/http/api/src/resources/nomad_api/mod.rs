@@ -1,14 +1,13 @@
 //! The routes of Nomad that programs for its event stream read besides the stream: the newest index, and the objects
 //! that the state has copies of.
 
-mod endpoints;
 mod objects;
 
 use axum::extract::{MatchedPath, Path, RawQuery};
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
-use serde_json::json;
 use tidings_api_types::ErrorCode;
+use tidings_api_types::nomad::{ENDPOINTS, Endpoint, NomadAgent};
 use tidings_event::DEFAULT_NAMESPACE;
 
 use crate::access::caller::Caller;
@@ -19,20 +18,13 @@ use crate::handling::freshness::{Freshness, check_has_history, with_index_header
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::{json_response, json_text_response, set_no_store};
 use crate::resources::state::entries::visible_events;
-pub(crate) use endpoints::{ENDPOINTS, Endpoint, Form, Selector};
 use objects::Selection;
 
 /// `GET /v1/agent/self`. Programs read the newest index from it, to skip older events.
 pub(crate) async fn agent(app: ServerApp) -> Result<Response, ApiError> {
     check_has_history(&app)?;
     let (node, region) = (&app.config.node_name, &app.config.region);
-    // All of Nomad's statistics are strings.
-    let index = app.state().index.to_string();
-    let mut response = json_response(&json!({
-        "config": { "NodeName": node, "Region": region },
-        "member": { "Name": node, "Status": "alive", "Tags": { "region": region } },
-        "stats": { "raft": { "last_log_index": index, "commit_index": index, "applied_index": index } },
-    }));
+    let mut response = json_response(&NomadAgent::new(node, region, app.state().index));
     set_no_store(response.headers_mut());
     Ok(response)
 }

@@ -9,10 +9,10 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use tidings_access::{Grants, Permission};
 use tidings_api_types::ErrorCode;
+use tidings_api_types::nomad::{Endpoint, Form, Selector};
 use tidings_event::FrameView;
 use tidings_timeline::{Entry, EntryName, StateView};
 
-use super::endpoints::{Endpoint, Form, Selector};
 use crate::error::ApiError;
 
 /// Limit of a list, about 10,000 allocations. Most programs read no further pages, so a longer list is an error.

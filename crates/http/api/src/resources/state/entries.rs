@@ -8,10 +8,10 @@ use axum::response::{IntoResponse, Response};
 use bytes::{Bytes, BytesMut};
 use http::HeaderValue;
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-use serde_json::json;
 use serde_json::value::RawValue;
 use tidings_access::{Grants, Permission};
 use tidings_api_types::ErrorCode;
+use tidings_api_types::state::Changed;
 use tidings_event::{
     DEFAULT_NAMESPACE, EventError, Filter, FrameView, Index, NamespaceSet, NewEvent, Rules,
     TopicSet, push_json_string,
@@ -150,7 +150,7 @@ async fn change(
         }
     };
     app.metrics.state_changes.increment();
-    Ok(json_response(&json!({ "Index": index.get() })))
+    Ok(json_response(&Changed { index }))
 }
 
 /// `GET /v1/state/{topic}/{key}`.

@@ -1,22 +1,28 @@
 //! The routes that return Nomad's objects. The router and the API description are made from this list.
 
 /// A route of Nomad that reads objects of one topic.
-pub(crate) struct Endpoint {
-    pub(crate) path: &'static str,
+#[derive(Debug)]
+pub struct Endpoint {
+    /// Its path, with `{id}` for an ID.
+    pub path: &'static str,
     /// Its `operationId`.
-    pub(crate) operation: &'static str,
-    pub(crate) summary: &'static str,
+    pub operation: &'static str,
+    /// Its summary in the OpenAPI document.
+    pub summary: &'static str,
     /// The topic of the entries, and the field of their payload that has the object.
-    pub(crate) topic: &'static str,
-    pub(crate) selector: Selector,
-    pub(crate) form: Form,
+    pub topic: &'static str,
+    /// Which objects it returns.
+    pub selector: Selector,
+    /// The form of its response.
+    pub form: Form,
     /// Whether the ID in the path is unique in the cluster. Then Nomad ignores the parameter `namespace`.
-    pub(crate) is_in_any_namespace: bool,
+    pub is_in_any_namespace: bool,
 }
 
 /// Which objects a route returns.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Selector {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Selector {
+    /// All of the topic.
     All,
     /// Those whose ID begins with the parameter `prefix`.
     Prefix,
@@ -27,9 +33,11 @@ pub(crate) enum Selector {
 }
 
 /// The form of a response.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Form {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Form {
+    /// One object.
     Object,
+    /// A list of objects.
     List,
     /// A list of the short form of jobs.
     JobStubs,
@@ -41,7 +49,7 @@ pub(crate) enum Form {
 
 impl Endpoint {
     /// Nomad's text for a missing object.
-    pub(crate) fn not_found(&self) -> &'static str {
+    pub fn not_found(&self) -> &'static str {
         match (self.topic, self.form) {
             ("Allocation", _) => "alloc not found",
             ("Evaluation", _) => "eval not found",
@@ -50,7 +58,8 @@ impl Endpoint {
         }
     }
 
-    pub(crate) fn has_tag_filter(&self) -> bool {
+    /// Whether the route supports the filter `Tags contains "…"`.
+    pub fn has_tag_filter(&self) -> bool {
         self.selector == Selector::Field("ServiceName")
     }
 }
@@ -77,7 +86,8 @@ const BY_UNIQUE_ID: Endpoint = Endpoint {
     ..LIST
 };
 
-pub(crate) static ENDPOINTS: [Endpoint; 14] = [
+/// All these routes.
+pub static ENDPOINTS: [Endpoint; 14] = [
     Endpoint {
         path: "/v1/jobs",
         operation: "nomadJobs",

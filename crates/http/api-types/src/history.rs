@@ -1,4 +1,0 @@
-//! Questions about the past.
-
-#[cfg(test)]
-pub(crate) fn describe(_api: &mut crate::openapi::Api) {}

@@ -1,0 +1,113 @@
+//! The operations that ask about the past.
+
+use schemars::JsonSchema;
+use serde_json::json;
+
+use super::{CountPart, Diff, HistoryPage, HistoryRates};
+use crate::openapi::{Api, DateTime, Operation};
+
+/// A page of the history.
+#[derive(JsonSchema)]
+#[serde(rename = "HistoryPage", rename_all = "PascalCase")]
+#[expect(
+    dead_code,
+    reason = "adds the fields that the released type cannot get"
+)]
+struct Page {
+    #[serde(flatten)]
+    page: HistoryPage,
+    /// Whether frames are left to search.
+    more: bool,
+    /// On the last page, if it is empty: why the filter cannot be evaluated, for example because it compares a number
+    /// with a string, or names a field that no event has. The server examines the newest 2,000 events with the filter's
+    /// fields.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    notice: Option<String>,
+}
+
+pub(crate) fn describe(api: &mut Api) {
+    api.get("/v1/history", "browseHistory", "Get a page of the history, before or after an index or time.")
+        .description("Each request searches for a limited time, and covers the frames From to To. With a filter that matches few events, a page may have few frames or none: while More is true, request the next page with before=From or after=To. A time in before or after names a position, which a single publisher with a wrong clock does not move.")
+        .query::<String>("before", "Return the newest frames before this index or time. Without before and after: the newest frames.")
+        .query::<String>("after", "Return the oldest frames after this index, or at and after this time.")
+        .query_with("limit", "Maximum number of frames. The page has fewer if they are long.", json!({ "type": "integer", "minimum": 1, "maximum": 1000, "default": 100 }))
+        .query_with("timeout", "How long the server searches, at most 5m. Default: 100 ms, or as long as the server needs for 16 MiB.", json!({ "type": "string", "default": "100ms" }))
+        .question()
+        .with_summary()
+        .returns::<Page>();
+
+    api.get("/v1/history/count", "countHistory", "Count events exactly, by groups and steps of time.")
+        .description("If More is true, the limit on time or groups was reached, and the numbers are exact for the frames From to To. Repeat the request with after=To, and with before set to Newest + 1 of the first response, and add the numbers up.")
+        .query::<String>("by", "Up to 8 fields to group by, separated by commas: topic, type, namespace, source, severity, node, sender, key, subject, publisher, or a path such as Payload.Allocation.JobID. node is the node that the event is about, and sender its field Node.")
+        .query::<String>("step", "Also count in steps of time of this length, in whole seconds: 5m, 1h, 1d.")
+        .query::<String>("origin", "A time at which a step begins. Default: 1970-01-01T00:00:00Z.")
+        .query::<std::num::NonZeroU64>("top", "Return only this many groups, the largest. Ignored with after, and if More is true.")
+        .query::<u64>("after", "Count only frames after this index.")
+        .query::<u64>("before", "Count only frames before this index.")
+        .with_timeout()
+        .question()
+        .returns::<CountPart>();
+
+    api.get("/v1/history/rates", "historyRates", "Count the events of each topic in equal steps of time.")
+        .description("Steps begin at multiples of their length since 1970. Events count when they happened, also if they were published later. If exact numbers would take more than 0.1 s, the server estimates steps with more than about a thousand events from a sample. An estimate can lack events that were published late.")
+        .query::<DateTime>("from", "Also in the forms of since in /v1/history. Default: 60 steps before to.")
+        .query::<DateTime>("to", "Default: now.")
+        .query_with("step", "Length of a step as a Go duration. At least 1s, and at most 240 steps between from and to.", json!({ "type": "string", "default": "1m" }))
+        .filtered()
+        .returns::<HistoryRates>()
+        .error(400, "A parameter is invalid, or from, to and step make too many steps.")
+        .error(500, "The history is damaged.");
+
+    api.get("/v1/history/diff", "diffObject", "Compare two versions of an object.")
+        .description("The versions of an object are the events with its topic, namespace and Key, whether they changed the state or were only published. Values keep their text, so 1.10 and 1.1 differ. Items of a list are matched by Name, ID, Label or DestPath if that identifies each of them, and their order is then ignored. Other items are matched by content, and named by position. Values below 32 levels are compared as a whole.")
+        .query::<String>("topic", "The object as TOPIC:KEY, such as Job:web.")
+        .required()
+        .with_namespace("The object's namespace. An object without one is always found.")
+        .query::<String>("from", "The index or time at which the old version was current: selects the last event in the timeline whose index or Time is not after this. Default: the last two consecutive versions that differ in a shown field, or else the last two.")
+        .query::<String>("to", "The index or time at which the new version was current. Default: now.")
+        .flag("all", "Also show fields that change by themselves: indexes (ModifyIndex, resourceVersion), timestamps (SubmitTime, updated_at), status (Status, ClientStatus, TaskStates), and Version and Stable of a Nomad job. Nothing is hidden within Env, Meta, Config, Tags, Labels, Annotations and Items.")
+        .moment()
+        .returns::<Diff>()
+        .error(404, "There is no such object, or it did not exist yet (no_object). Error.Namespaces lists other namespaces that have it.");
+}
+
+impl Operation {
+    /// The parameters that select the events of a page or count, and the errors of both.
+    fn question(&mut self) -> &mut Self {
+        self.query::<String>("since", "Only events whose Time is this or later: RFC 3339, 2026-12-25 14:30, 14:30, today, yesterday, or 2h for two hours ago. This is exact, also for events that were published late.")
+            .query::<String>("until", "Only events whose Time is before this.")
+            .with_clock()
+            .filtered()
+            .error(500, "The history is damaged.")
+            .error(503, "A server runs four questions with a timeout of up to a second at a time, and six longer ones. Others wait for 20 s, and then get overloaded; see Retry-After.")
+    }
+
+    /// The parameters that accompany an earlier moment, and the errors of questions about one.
+    pub(crate) fn moment(&mut self) -> &mut Self {
+        self.with_clock()
+            .with_timeout()
+            .error(409, "The index is beyond the newest frame (index_ahead), or an event of an earlier version may or may not have changed an entry (history_ambiguous).")
+            .error(410, "The answer needs frames that retention has removed (history_too_short). Error.Oldest is the oldest retained frame.")
+            .error(422, "The question has reached its timeout (time_limit).")
+            .error(500, "The history is damaged.")
+    }
+
+    fn with_clock(&mut self) -> &mut Self {
+        self.query::<String>(
+            "tz",
+            "The time zone of times without one, such as Europe/Berlin or -05:00. Default: UTC.",
+        )
+        .query::<String>(
+            "now",
+            "The time that today, 14:30 and 2h refer to, in RFC 3339. Default: the server's clock.",
+        )
+    }
+
+    fn with_timeout(&mut self) -> &mut Self {
+        self.query_with(
+            "timeout",
+            "How long the server searches the history, at most 5m.",
+            json!({ "type": "string", "default": "30s" }),
+        )
+    }
+}
