@@ -16,7 +16,6 @@ use std::time::Duration;
 
 use axum::body::Body;
 use bytes::Bytes;
-use http::StatusCode;
 use http_body::{Body as _, Frame, SizeHint};
 use tidings_api_types::ErrorCode;
 use tidings_pacing::{Rate, RateLimiter};
@@ -406,6 +405,8 @@ impl http_body::Body for MeasuredBody {
 #[cfg(test)]
 mod tests {
     use std::net::Ipv4Addr;
+
+    use http::StatusCode;
 
     use futures_util::StreamExt;
     use http_body_util::BodyExt;

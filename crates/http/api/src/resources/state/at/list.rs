@@ -155,6 +155,7 @@ impl PageRequest {
                     Err(reason) => {
                         let mut error = unknown_version(&name, reason, past);
                         error
+                            .details
                             .message
                             .push_str("; partial=true lists the other entries");
                         return Err(error);
