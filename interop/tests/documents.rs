@@ -137,29 +137,47 @@ fn relative_links_in_documents_have_a_target() -> Result<()> {
     Ok(())
 }
 
+/// A crate from a registry that a `Cargo.toml` names.
+#[derive(Debug, PartialEq)]
+struct Dependency<'a> {
+    name: &'a str,
+    /// Whether the line has the crate's version, and a comment above it.
+    is_explained: bool,
+}
+
 /// The dependencies in a `Cargo.toml`, except crates of this repository.
-fn dependencies(manifest: &str) -> Vec<&str> {
-    let mut names = Vec::new();
+fn dependencies(manifest: &str) -> Vec<Dependency<'_>> {
+    let mut found = Vec::new();
     let mut within = false;
+    let mut previous = "";
     for line in manifest.lines() {
         if let Some(table) = line.strip_prefix('[') {
             within = table.trim_end_matches(']').ends_with("dependencies");
         } else if within
-            && let Some((name, _)) = line.split_once(['=', '.', ' '])
+            && let Some((name, rest)) = line.split_once(['=', '.', ' '])
             && !name.is_empty()
             && !name.starts_with(['#', '}', ']'])
             && !name.starts_with("tidings-")
             && name != "xtask"
         {
-            names.push(name);
+            let is_explained = previous.starts_with('#') && !rest.contains("workspace");
+            found.push(Dependency { name, is_explained });
         }
+        previous = line;
     }
-    names
+    found
 }
 
 #[test]
-fn every_direct_dependency_is_documented() -> Result<()> {
-    let page = fs::read_to_string(root().join("docs/dependencies.md"))?;
+fn only_a_comment_above_a_version_explains_a_dependency() {
+    let manifest = "[dependencies]\n# Why.\na = \"1\"\nb = \"1\"\n# How.\nc.workspace = true\n";
+    let expected = [("a", true), ("b", false), ("c", false)];
+    let expected = expected.map(|(name, is_explained)| Dependency { name, is_explained });
+    assert_eq!(dependencies(manifest), expected);
+}
+
+#[test]
+fn every_direct_dependency_has_a_reason() -> Result<()> {
     let mut manifests = vec![root().join("Cargo.toml")];
     for folder in MANIFEST_FOLDERS {
         find_files(
@@ -169,16 +187,16 @@ fn every_direct_dependency_is_documented() -> Result<()> {
         )?;
     }
     ensure!(manifests.len() > 30, "too few manifests: {manifests:?}");
-    for manifest in manifests {
-        let text = fs::read_to_string(&manifest)?;
-        for name in dependencies(&text) {
-            let row = format!("| `{name}` |");
-            assert!(
-                page.contains(&row),
-                "docs/dependencies.md has no row for {name} of {}",
-                manifest.display()
-            );
-        }
+    let texts = manifests.iter().map(fs::read_to_string);
+    let texts = texts.collect::<Result<Vec<_>, _>>()?;
+    let all: Vec<_> = texts.iter().flat_map(|text| dependencies(text)).collect();
+    let mut unexplained: BTreeSet<_> = all.iter().map(|dependency| dependency.name).collect();
+    for dependency in all.iter().filter(|dependency| dependency.is_explained) {
+        unexplained.remove(dependency.name);
     }
+    assert!(
+        unexplained.is_empty(),
+        "write the reason for each of {unexplained:?} in a comment above its version in Cargo.toml"
+    );
     Ok(())
 }
