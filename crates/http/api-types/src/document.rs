@@ -1,11 +1,11 @@
-//! Derives the OpenAPI document, and compares it with the committed file.
+//! Derives the OpenAPI document, and compares it and its Markdown page with the committed files.
 
 use std::collections::BTreeSet;
 use std::{env, fs};
 
 use serde_json::Value;
 
-use crate::openapi::Api;
+use crate::openapi::{Api, reference};
 
 fn document() -> Value {
     let mut api = Api::default();
@@ -31,16 +31,24 @@ fn document() -> Value {
 }
 
 #[test]
-fn committed_document_matches_the_types() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/openapi.json");
-    let derived = format!("{:#}\n", document());
-    if env::var_os("TIDINGS_WRITE_REFERENCE").is_some() {
-        fs::write(path, &derived).unwrap();
+fn committed_files_match_the_types() {
+    let document = document();
+    for (file, derived) in [
+        ("openapi.json", format!("{document:#}\n")),
+        (
+            "../../../docs/http-reference.md",
+            reference::render(&document),
+        ),
+    ] {
+        let path = format!("{}/{file}", env!("CARGO_MANIFEST_DIR"));
+        if env::var_os("TIDINGS_WRITE_REFERENCE").is_some() {
+            fs::write(&path, &derived).unwrap();
+        }
+        assert!(
+            fs::read_to_string(path).unwrap() == derived,
+            "{file} is outdated: run `TIDINGS_WRITE_REFERENCE=1 cargo test -p tidings-api-types`"
+        );
     }
-    assert!(
-        fs::read_to_string(path).unwrap() == derived,
-        "openapi.json is outdated: run `TIDINGS_WRITE_REFERENCE=1 cargo test -p tidings-api-types`"
-    );
 }
 
 #[test]

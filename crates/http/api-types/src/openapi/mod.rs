@@ -1,6 +1,7 @@
 //! Builds the OpenAPI document from operations and their types.
 
 mod operation;
+pub(crate) mod reference;
 mod schemas;
 mod shared;
 
