@@ -1,4 +1,7 @@
-//! Checks of the documentation: tests of the guarantees, links, and the reasons for dependencies.
+//! Checks of the documentation: tests of the guarantees, links, limits, and the reasons for dependencies.
+
+#[path = "documents/limits.rs"]
+mod limits;
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -33,10 +33,8 @@ use crate::registry::webhook_change::{StartPosition, WebhookChange};
 use crate::webhook::{Format, Secret, Webhook, WebhookError};
 
 /// Limit of registered webhooks.
-const WEBHOOKS_MAX: usize = match RECORDS_MAX / RECORDS_PER_WEBHOOK {
-    fitting @ ..200_000 => fitting,
-    _ => 200_000,
-};
+const WEBHOOKS_MAX: usize = 200_000;
+const _: () = assert!(WEBHOOKS_MAX * RECORDS_PER_WEBHOOK <= RECORDS_MAX);
 /// Records for each webhook: its settings, its progress, its last attempts and its dead letters. The fifth is for
 /// further lanes, and for records that have nothing to do with webhooks.
 const RECORDS_PER_WEBHOOK: usize = 5;

@@ -1,0 +1,184 @@
+//! Compares the limits that the pages state with the constants in the code.
+//!
+//! Most of these constants are private, so the test reads their source.
+
+use std::fs;
+
+use anyhow::{Context, Result, bail};
+
+use super::{find_files, is_rust, root};
+
+/// Each line has a page, a folder in `crates/`, a constant in it, and the page's words with `{}` for the value.
+const LIMITS: &str = "\
+access http/api USABLE checked for up to {},
+access http/api LINES_PER_ADDRESS_MAX at most {} lines a minute
+access http/api LINES_MAX and {} for all
+access http/api UNCHANGED_PAUSE waits {} after finding nothing new
+clients http/client UNAVAILABLE_RETRY_TIME retry for {} after a 503
+clients tidings RETRY_TIME_ONE `tidings publish` for {},
+clients tidings RETRY_TIME_LINES {} with `--ndjson`
+command-line tidings COLLECTED_BYTES_MAX `--limit` may have {},
+command-line tidings STEP_ROWS_MAX up to {} rows
+counters core/counters COUNTERS_MAX There can be {} counters
+counters core/counters TOPICS_MAX each with {} topics
+counters core/counters BY_FIELDS_MAX and {} fields
+counters core/counters GROUPS_MAX up to {} groups
+counters core/counters LABEL_BYTES_MAX {} of values
+counters core/counters ALL_GROUPS_MAX all together {} groups
+counters core/counters VALUE_BYTES_MAX cut after {} bytes
+counters core/counters OBJECTS_MAX the last {} objects
+counters core/counters EVENT_KINDS_MAX has {} combinations
+counters core/counters SEARCH_EVENTS_MAX the newest {} matching events
+counters core/counters GROUP_SEARCH_EVENTS_MAX or {} with `--by`
+counters core/counters CURRENT_FOR from the leader for {} leaves
+delivery delivery WEBHOOKS_MAX There can be {} webhooks
+delivery delivery LANES_MAX each with {} lanes
+delivery delivery BATCH_MAX batches of {} events
+delivery delivery BATCH_WAIT_MS_MAX `--batch-wait` of {} and
+delivery delivery TIMEOUT_S_MAX `--timeout` of {}.
+delivery delivery OLD_SECRETS_MAX The last {} secrets
+delivery delivery KEEP_OLD_SECRET_S_MAX keep signing, for up to {}.
+delivery delivery EXCERPT_BYTES_MAX first {} bytes are logged
+delivery delivery LOG_BYTES_MAX {} for each webhook
+delivery delivery ALL_LOGS_BYTES_MAX {} for all
+delivery delivery RESENDS_MAX resends at most {} attempts
+delivery delivery DEAD_LETTERS_MAX at most {} dead letters
+delivery delivery FAILED_MAX the last {} failed
+delivery delivery ACCEPTED_MAX and {} accepted attempts
+delivery delivery RETRY_MIN retried after {},
+delivery delivery RETRY_MAX doubling up to {},
+delivery delivery RETRY_AFTER_MAX `Retry-After` of up to {}.
+delivery delivery GIVE_UP_PROBES {} events in a row were given up
+delivery delivery GIVE_UP_TRIES such an event {} times
+delivery delivery AT_FAULT_EVENTS rejects {} events in a row
+delivery delivery FAILURES_MAX after {} requests without a response
+delivery delivery NOTICE_ATTEMPTS {} failed attempts in a row
+delivery delivery OUTPUT_BYTES_MAX produces more than {}.
+delivery delivery ROTATE_MIB_DEFAULT rotate-mib={}`
+delivery delivery KEEP_DEFAULT `keep={}`
+delivery delivery METADATA_AGE_MAX partitions are used within {},
+delivery delivery SYSTEM_CERTIFICATES_AGE_MAX new connections within {}.
+events-socket edge/events-socket CONNECTIONS_MAX accepts {} connections
+events-socket edge/events-socket WRITE_TIMEOUT disconnects after {}.
+events-socket edge/events-socket HOLD_MAX_DEFAULT After {} it responds
+gluster gluster RECEIVE_BUFFER_BYTES a buffer of {} for
+http-api core/timeline REPORT_WINDOW_S saw it within {},
+http-api core/event TERMS_MAX at most {} terms
+http-api core/event SEARCH_BYTES_MAX terms and {} bytes
+http-api core/event EXPRESSION_BYTES_MAX of at most {}, over the fields
+http-api core/event LOOP_DEPTH_MAX up to {} levels deep
+http-api core/event PATTERNS_MAX be called {} times
+http-api core/event PATTERN_BYTES_MAX pattern can have {}.
+http-api core/event ADDITIONS_MAX At most {} `+`
+http-api core/event VALUE_READS_MAX more than {} of its values
+logs nomad/logs DELETED_FILES_MAX and {} files
+logs nomad/logs PARTIAL_LINE_DELAY after {} without output
+logs nomad/logs RETRY_AFTER_MAX `Retry-After` counts up to {}.
+logs nomad/logs OLD_LINE_AGE lines older than {},
+logs nomad/logs GAPS_MAX The latest {} events
+logs nomad/logs EVENT_INTERVAL_MS within {} become one event
+logs nomad/logs STATUS_AGE_MS_MAX saved its status for {};
+logs nomad/logs FAILURE_MS_MAX has failed for {};
+logs nomad/logs HELD_AFTER_DELETION until {} after their deletion
+logs-reference nomad/logs DELETED_BYTES_DEFAULT `max_deleted_bytes` | {} |
+logs-reference nomad/logs LOKI_LINE_BYTES_MAX default: {} for Loki
+nomad nomad NAMESPACE_STREAMS_MAX at most {} are streamed
+nomad nomad UNCHUNKED_IDLE_TIMEOUT otherwise after {}.
+nomad nomad/client LINE_BYTES_MAX A frame exceeded {}.
+severity core/event RULE_BYTES_MAX a type can have {},
+severity core/event NAMES_MAX {} names in their paths
+severity core/event TEXT_CHARS_MAX cut after {} characters
+severity core/event ITEMS_MAX after {} items";
+
+const SIZES: [(&str, u64); 3] = [(" KiB", 1 << 10), (" MiB", 1 << 20), (" GiB", 1 << 30)];
+/// Units of time, in milliseconds.
+const TIMES: [(&str, u64); 7] = [
+    (" ms", 1),
+    (" s", 1_000),
+    (" seconds", 1_000),
+    (" minute", 60_000),
+    (" minutes", 60_000),
+    (" h", 3_600_000),
+    (" days", 86_400_000),
+];
+
+/// The expression of the only constant with this name in a folder.
+fn expression(folder: &str, name: &str) -> Result<String> {
+    let mut files = Vec::new();
+    find_files(&root().join("crates").join(folder), &is_rust, &mut files)?;
+    let mut found = Vec::new();
+    for file in files {
+        let source = fs::read_to_string(file)?;
+        for rest in source.split(&format!("const {name}:")).skip(1) {
+            let expression = rest.split(['=', ';']).nth(1).unwrap_or_default();
+            found.push(expression.trim().to_owned());
+        }
+    }
+    match found.as_slice() {
+        [expression] => Ok(expression.clone()),
+        _ => bail!("crates/{folder} must have one constant {name}, but has {found:?}"),
+    }
+}
+
+/// Evaluates an expression such as `30 * 3_600` or `64 << 10`.
+fn evaluate(expression: &str) -> Result<u64> {
+    if let Some((value, bits)) = expression.split_once("<<") {
+        return Ok(evaluate(value)? << evaluate(bits)?);
+    }
+    let factors = expression
+        .split('*')
+        .map(|factor| factor.trim().replace('_', "").parse::<u64>());
+    let product: Result<u64, _> = factors.product();
+    product.with_context(|| format!("cannot evaluate {expression}"))
+}
+
+/// All ways in which a page may write the value of a constant.
+fn spellings(name: &str, expression: &str) -> Result<Vec<String>> {
+    let argument = |function: &str| expression.strip_prefix(function)?.strip_suffix(')');
+    let has_unit = |unit: &str| name.split('_').any(|word| word == unit);
+    let (value, units) = if let Some(seconds) = argument("Duration::from_secs(") {
+        (evaluate(seconds)? * 1_000, TIMES.to_vec())
+    } else if let Some(millis) = argument("Duration::from_millis(") {
+        (evaluate(millis)?, TIMES.to_vec())
+    } else if has_unit("S") {
+        (evaluate(expression)? * 1_000, TIMES.to_vec())
+    } else if has_unit("MS") {
+        (evaluate(expression)?, TIMES.to_vec())
+    } else {
+        (evaluate(expression)?, [&[("", 1)], &SIZES[..]].concat())
+    };
+    let exact = units
+        .into_iter()
+        .filter(|(_, size)| value.is_multiple_of(*size));
+    Ok(exact
+        .map(|(unit, size)| with_commas(value / size) + unit)
+        .collect())
+}
+
+fn with_commas(number: u64) -> String {
+    match number {
+        0..1_000 => number.to_string(),
+        _ => format!("{},{:03}", with_commas(number / 1_000), number % 1_000),
+    }
+}
+
+#[test]
+fn limits_in_pages_equal_the_constants() -> Result<()> {
+    let mut wrong = Vec::new();
+    for line in LIMITS.lines() {
+        let [page, folder, name, words] = line.splitn(4, ' ').collect::<Vec<_>>()[..] else {
+            bail!("incomplete line: {line}");
+        };
+        let text = fs::read_to_string(root().join(format!("docs/{page}.md")))?;
+        let spellings = spellings(name, &expression(folder, name)?)?;
+        // The space keeps `6 KiB` from matching `16 KiB`.
+        let is_stated = |value: &String| text.contains(&format!(" {}", words.replace("{}", value)));
+        if !spellings.iter().any(is_stated) {
+            wrong.push(format!(
+                "{page}.md lacks {words:?} with one of {spellings:?}"
+            ));
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    Ok(())
+}
