@@ -327,6 +327,22 @@ fn fingerprint_changes_with_the_rules_of_its_type() {
     assert_ne!(warning.id(), error.id());
 }
 
+/// Indexes on disk store the fingerprint. If you have changed a built-in rule, update the number: after an upgrade,
+/// servers then build all indexes again.
+#[test]
+fn fingerprint_of_the_built_in_rules_is_the_released_one() {
+    let fingerprint = Rules::built_in().fingerprint("Job", "JobRegistered");
+    assert_eq!(fingerprint, 0xbfa1_44ea_fca3_18e2);
+}
+
+#[test]
+fn placeholder_of_a_source_for_a_missing_key_is_no_subject() {
+    let mut event = event("Volume/QUORUM_LOST", json!({ "Means": "Quorum was lost." }));
+    event["Key"] = json!("(none)");
+    let found = describe(Rules::built_in(), event);
+    assert_eq!((&*found.subject, &*found.title), ("", "Quorum was lost"));
+}
+
 #[test]
 fn invalid_and_costly_rules_are_rejected_with_place_and_remedy() {
     let nested = (0..5).fold(json!("a"), |part, _| json!({ "first": part }));

@@ -280,7 +280,7 @@ pub fn filter_with_search(filter: Option<&str>, search: &str) -> String {
     let condition = String::from_utf8_lossy(&condition);
     match filter.filter(|filter| !filter.trim().is_empty()) {
         None => format!("{condition})"),
-        // The filter may end with a comment. Its places in error messages stay correct where possible.
+        // The filter may end with a comment. Adds no parentheses if possible, so that error columns match the input.
         Some(filter) if filter.contains("||") || filter.contains('?') => {
             format!("({filter}\n) && {condition})")
         }

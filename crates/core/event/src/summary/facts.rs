@@ -5,12 +5,10 @@ use std::sync::LazyLock;
 
 use super::json_value::JsonValue;
 use super::part::Marker;
+use super::rule_file::RULE_FILES;
 use crate::event::Event;
 use crate::frame_view::EventView;
 use crate::severity::Severity;
-
-/// Key of GlusterFS's events without a subject.
-const NO_KEY: &str = "(none)";
 
 /// Suffixes of event types, and the action that each stands for.
 pub(super) const ACTIONS: [(&str, &str); 9] = [
@@ -81,7 +79,7 @@ impl<'a> Facts<'a> {
 
     /// The key; empty if the event has none.
     pub(super) fn key(&self) -> Cow<'a, str> {
-        match self.key == NO_KEY {
+        match RULE_FILES.iter().any(|it| it.no_key == Some(&*self.key)) {
             true => Cow::Borrowed(""),
             false => self.key.clone(),
         }
@@ -89,8 +87,8 @@ impl<'a> Facts<'a> {
 
     /// The node that the event is about unless a rule names one.
     pub(super) fn default_node(&self) -> Cow<'a, str> {
-        // The server that copied an event from Nomad is not what the event is about.
-        match self.source == "nomad" {
+        let source = Some(&*self.source);
+        match RULE_FILES.iter().any(|it| it.copied_source == source) {
             true => Cow::Borrowed(""),
             false => self.node.clone(),
         }

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 
 use crate::json_cursor::{JsonCursor, string_of};
 
-/// Fields for which a [`FieldCache`] reserves memory: enough for most objects of Nomad.
+/// Fields for which a [`FieldCache`] reserves memory: enough for most objects of a scheduler.
 const USUAL_FIELDS: usize = 24;
 
 /// A JSON value: the text from its first byte on. Its end is searched only when it is needed, so reading an early field

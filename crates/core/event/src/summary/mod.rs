@@ -1,14 +1,13 @@
 //! What rules derive from an event: a readable sentence, a severity, its subject, and the node that it is about.
 //!
 //! ```text
-//! summary_rules.json ─┐                          ┌─▶ Severity, subject, node
+//! built-in rules ─────┐                          ┌─▶ Severity, subject, node
 //!                     ├─▶ Rule ─▶ Rules ─▶ Facts ┤
 //! registered types ───┘                          └─▶ Summary ─▶ Description
 //! ```
 //!
-//! `docs/severity.md` describes the language of rules. `summary_rules.json` has the rules for Nomad, GlusterFS, Serf and
-//! tidings itself, by `Topic/Type`, `Topic/Type,Type` or `Topic`; `*` is for all events. `tests/summaries.json` has
-//! examples.
+//! `docs/severity.md` describes the language of rules. The built-in rules are data: each source has a file, which
+//! `tidings-built-in-rules` lists. `tests/summaries.json` has examples.
 //!
 //! Rules read payloads as text, and decode only the values that they name.
 
@@ -19,6 +18,7 @@ mod json_value;
 mod part;
 mod rule;
 mod rule_error;
+mod rule_file;
 mod rule_parser;
 mod rule_set;
 mod scope;

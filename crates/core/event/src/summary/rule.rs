@@ -28,7 +28,7 @@ pub struct Rule {
     severity: Vec<Part>,
     subject: Vec<Part>,
     node: Vec<Part>,
-    /// For Nomad's objects, whose last status would mislead after a deletion: the titles without it.
+    /// For built-in rules with an object: the titles without its last status, which would mislead after a deletion.
     deleted_titles: Option<Vec<Template>>,
     /// The words that its sentences have in addition to those of the event, in lower case. `None` if they can have any.
     words: Option<String>,
@@ -71,7 +71,7 @@ impl Rule {
         })
     }
 
-    /// Parses a rule of `summary_rules.json`.
+    /// Parses a built-in rule.
     pub(super) fn parse_built_in(rule: &Value) -> Result<Rule, RuleError> {
         let parsed = Rule::parse(rule)?;
         let titles = rule["title"].as_array().into_iter().flatten();
@@ -110,7 +110,7 @@ impl Rule {
 
     pub(super) fn severity<'a>(&'a self, event: &Facts<'a>) -> Option<Severity> {
         let severity = self.first(&self.severity, event, |word| Severity::from_word(&word))?;
-        // Nomad removes failed objects long after their failure.
+        // Schedulers remove failed objects long after their failure.
         let is_removal = self.deleted_titles.is_some()
             && severity > Severity::Info
             && matches!(event.action(), "deleted" | "deregistered");

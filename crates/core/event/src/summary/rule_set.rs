@@ -5,21 +5,16 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, LazyLock};
 
-use serde_json::Value;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::description::{Description, Summary};
 use super::facts::{ACTIONS, Facts, may_state_severity};
 use super::rule::Rule;
+use super::rule_file::{RULE_FILES, hash_of_files};
 use crate::event::Event;
 use crate::frame_view::{EventView, FrameError, FrameWalk};
 use crate::json_text::is_plain;
 use crate::severity::Severity;
-
-const BUILT_IN_JSON: &str = include_str!("summary_rules.json");
-
-/// Increase it when the same rules give other results, so that indexes of the history are built again.
-const LANGUAGE_VERSION: u64 = 1;
 
 /// Size of a typical `Summary`, for which buffers reserve memory.
 const SUMMARY_BYTES: usize = 512;
@@ -63,31 +58,32 @@ struct TopicRules {
 
 impl BuiltIn {
     fn parse() -> BuiltIn {
-        let rules: BTreeMap<String, Value> =
-            serde_json::from_str(BUILT_IN_JSON).expect("a test parses the rules");
         let mut topics = BTreeMap::<String, TopicRules>::new();
-        for (name, rule) in &rules {
-            let rule = Arc::new(Rule::parse_built_in(rule).expect("a test parses the rules"));
+        for (name, rule) in RULE_FILES.iter().flat_map(|file| &file.rules) {
+            let rule = serde_json::from_str(rule.get()).expect("a raw value is JSON");
+            let rule = Arc::new(Rule::parse_built_in(&rule).expect("a test parses the rules"));
             let (topic, types) = name.split_once('/').unwrap_or((name, ""));
             let of_topic = topics.entry(topic.to_owned()).or_default();
             if types.is_empty() {
-                of_topic.of_topic = Some(rule);
+                let other = of_topic.of_topic.replace(rule);
+                assert!(other.is_none(), "{topic} has two built-in rules");
                 continue;
             }
-            let types = types.split(',');
-            let rules = types.map(|name| (name.to_owned(), Arc::clone(&rule)));
-            of_topic.of_types.extend(rules);
+            for name in types.split(',') {
+                let other = of_topic.of_types.insert(name.to_owned(), Arc::clone(&rule));
+                assert!(other.is_none(), "{topic}/{name} has two built-in rules");
+            }
         }
         BuiltIn {
             of_all: topics.remove("*").and_then(|rules| rules.of_topic),
             topics,
-            hash: xxh3_64_with_seed(BUILT_IN_JSON.as_bytes(), LANGUAGE_VERSION),
+            hash: hash_of_files(),
         }
     }
 }
 
 impl Rules {
-    /// The rules for Nomad, GlusterFS, Serf and tidings itself.
+    /// The rules of all sources, and of tidings itself.
     pub fn built_in() -> &'static Rules {
         &WITHOUT_REGISTERED
     }
@@ -148,8 +144,8 @@ impl Rules {
         may_state_severity(lines)
     }
 
-    /// The node that an event is about: the one that a rule names, otherwise the sender. Empty for events of Nomad that are
-    /// about no node.
+    /// The node that an event is about: the one that a rule names, otherwise the sender. Empty if no rule names one and a
+    /// server copied the event from another system.
     pub fn node<'a>(&'a self, event: &EventView<'a>) -> Cow<'a, str> {
         self.node_of(&Facts::of_view(event))
     }

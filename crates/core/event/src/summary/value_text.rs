@@ -14,10 +14,10 @@ const TEXT_CHARS_MAX: usize = 200;
 const MESSAGE_END_CHARS: usize = 150;
 /// Maximum number of items of an object or a list that are shown.
 pub(super) const ITEMS_MAX: usize = 12;
-/// Length of the beginning of an ID, as Nomad's command shows it.
+/// Length of a shortened ID: the first group of a UUID.
 const SHORT_ID_CHARS: usize = 8;
 
-/// A URL, whose groups are the parts without credentials and query. Nomad quotes the URLs of failed downloads.
+/// A URL, whose groups are the parts without credentials and query. Messages about failed downloads quote their URL.
 static URL: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r#"(://)(?:[^/ "]*@)?([^? "]*)(?:\?[^ "]*)?"#).expect("a test uses the pattern")
 });
