@@ -12,7 +12,7 @@ use tracing::{info, warn};
 use crate::config::Config;
 use crate::config::conflicts::conflicts;
 use crate::credentials::certificates::http_tls;
-use crate::credentials::token::{TokenError, TokenText, configured_token};
+use crate::credentials::token::{TokenText, load_token};
 use crate::error::{RunError, StartError};
 use crate::full_disk;
 use crate::listening::Listening;
@@ -21,8 +21,10 @@ use crate::process::data_dir::OpenDataDir;
 use crate::process::logging::Logging;
 use crate::process::open_files::raise_open_file_limit;
 use crate::process::service_manager::ServiceManager;
-use crate::reload::{Credential, CredentialFiles, PendingReload, Reload, StartSettings};
-use crate::subsystems::{BoundSubsystems, RunningSubsystems};
+use crate::reload::{
+    Credential, CredentialFiles, PendingReload, Reload, RunningAgent, StartSettings,
+};
+use crate::subsystems::BoundSubsystems;
 
 /// How often [`Agent::startup_progress`] checks what the agent is waiting for.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
@@ -42,16 +44,6 @@ pub struct Agent {
     start: StartSettings,
     // Last, so that a temporary directory is removed after everything that uses it.
     data_dir: OpenDataDir,
-}
-
-/// The parts of an agent that a reload can change.
-pub(crate) struct RunningAgent {
-    pub(crate) config: Config,
-    pub(crate) token: Option<TokenText>,
-    pub(crate) logging: Option<Logging>,
-    pub(crate) subsystems: RunningSubsystems,
-    pub(crate) credential_files: CredentialFiles,
-    pub(crate) start: StartSettings,
 }
 
 /// A failure that ends the agent, with its reason.
@@ -87,7 +79,7 @@ impl Agent {
         }
         let mut credential_files = CredentialFiles::new(&config);
         let start = StartSettings::read(&config);
-        let mut token = load_token(&config).map_err(|source| StartError::Token { source })?;
+        let mut token = load_token(&config.http).map_err(|source| StartError::Token { source })?;
         let tls = http_tls(&config.http)?;
         let data_dir =
             OpenDataDir::create(&config.node.data_dir).map_err(|source| StartError::DataDir {
@@ -336,7 +328,7 @@ fn renew_at_start(
 ) -> Result<(), String> {
     match (credential, tls) {
         (Credential::Token, _) => {
-            *token = load_token(config).map_err(|error| crate::error_chain(&error))?;
+            *token = load_token(&config.http).map_err(|error| crate::error_chain(&error))?;
         }
         (Credential::HttpTls, Some(tls)) => {
             if let Some(read) =
@@ -348,17 +340,6 @@ fn renew_at_start(
         _ => {}
     }
     Ok(())
-}
-
-/// Reads the configured token, and logs a warning about its file.
-pub(crate) fn load_token(config: &Config) -> Result<Option<TokenText>, TokenError> {
-    let Some(file) = configured_token(&config.http)? else {
-        return Ok(None);
-    };
-    if let Some(warning) = file.warning {
-        warn!("{warning}");
-    }
-    Ok(Some(file.token))
 }
 
 fn check_open_file_limit(config: &Config) {

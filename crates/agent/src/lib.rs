@@ -30,6 +30,7 @@ mod listening;
 mod pool;
 mod process;
 mod reload;
+mod role_choice;
 mod roles;
 mod sources;
 mod subsystems;

@@ -24,6 +24,7 @@ use crate::listening::{LISTENING_FILE, Listening, ListeningFile};
 use crate::pool::{PoolMember, PoolPlan};
 use crate::process::logging::Logging;
 use crate::process::reserved_port::ReservedPort;
+use crate::role_choice::is_relay;
 use crate::roles::join_report::{JoinReport, check_servers};
 use crate::roles::known_servers::{KnownServers, MemberTrust};
 use crate::roles::{Role, RolePorts};
@@ -115,8 +116,8 @@ impl BoundSubsystems {
         });
         let known_servers = KnownServers::new(&config.peers.join, pool_plan.is_some(), trust);
         let known_servers = Arc::new(known_servers);
-        let pool = pool_plan.as_ref();
-        let role = Role::start(config, data_dir, role_ports, &known_servers, pool).await?;
+        let is_relay = is_relay(config, pool_plan.as_ref()).await;
+        let role = Role::start(config, data_dir, role_ports, &known_servers, is_relay).await?;
         let replica = role.replica().cloned();
         let others = async move {
             let join_report = Arc::new(JoinReport::default());

@@ -140,6 +140,17 @@ pub fn read_token(path: &Path) -> Result<TokenFile, TokenError> {
     })
 }
 
+/// Reads the configured token, and logs a warning about its file.
+pub(crate) fn load_token(http: &HttpConfig) -> Result<Option<TokenText>, TokenError> {
+    let Some(file) = configured_token(http)? else {
+        return Ok(None);
+    };
+    if let Some(warning) = file.warning {
+        tracing::warn!("{warning}");
+    }
+    Ok(Some(file.token))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,4 +1,4 @@
-//! Uses tokens, secrets and certificates as soon as another program has renewed their files.
+//! Detects that another program has renewed the files of a token, secret or certificate.
 //!
 //! Each credential is renewed on its own, so that one unusable file does not hold back the others. The clients of Nomad
 //! and of the targets of logs watch their files themselves.
@@ -8,13 +8,9 @@ use std::time::Duration;
 
 use tidings_text_file::Fingerprint;
 use tokio::time::{Instant, sleep_until};
-use tracing::{error, info};
+use tracing::error;
 
-use crate::agent::{RunningAgent, load_token};
 use crate::config::Config;
-use crate::credentials::certificates::http_tls;
-use crate::credentials::secret_file::read_rpc_auth;
-use crate::error_chain;
 
 /// Time between two checks. Files count as changed once two checks agree, so that neither a half-written file nor a new
 /// certificate with the old key is read.
@@ -97,7 +93,7 @@ impl Credential {
     }
 
     /// Its name in the log.
-    fn name(self) -> &'static str {
+    pub(super) fn name(self) -> &'static str {
         match self {
             Credential::Token => "the token of the HTTP API",
             Credential::HttpTls => "the certificates of the HTTP API",
@@ -171,63 +167,5 @@ impl WatchedCredential {
             (self.read, self.retry) = (now, None);
             self.credential
         })
-    }
-}
-
-// === impl RunningAgent ===
-
-impl RunningAgent {
-    /// Reads the files of a credential, uses them, and logs the result.
-    pub(crate) fn renew(&mut self, credential: Credential) {
-        match self.try_renew(credential) {
-            Ok(true) => info!("renewed {}", credential.name()),
-            Ok(false) => {}
-            Err(reason) => self.credential_files.report_failure(credential, &reason),
-        }
-    }
-
-    /// Returns whether anything has changed. The error is a sentence.
-    fn try_renew(&mut self, credential: Credential) -> Result<bool, String> {
-        let (config, role) = (self.config.clone(), self.subsystems.role.clone());
-        match credential {
-            Credential::Token => {
-                let token = load_token(&config).map_err(|error| error_chain(&error))?;
-                if token == self.token {
-                    return Ok(false);
-                }
-                self.replace_http_server(&config, token.as_ref())?;
-                self.token = token;
-            }
-            Credential::HttpTls => {
-                let tls = http_tls(&config.http).map_err(|error| error_chain(&error))?;
-                let token = self.token.clone();
-                if self.replace_http_tls(tls) && token.is_none() {
-                    self.replace_http_server(&config, token.as_ref())?;
-                }
-            }
-            Credential::PeersTls => match role.read_tls(&config)? {
-                Some(tls) => tls.apply(),
-                None => return Ok(false),
-            },
-            Credential::RelayAccess => match role.read_access(&config, self.token.as_ref())? {
-                Some(access) => role.apply_access(access),
-                None => return Ok(false),
-            },
-            Credential::SerfRpcAuth => {
-                let Some(pool) = &self.subsystems.pool else {
-                    return Ok(false);
-                };
-                let secret = read_rpc_auth(&config).map_err(|error| error_chain(&error))?;
-                pool.replace_rpc_auth(secret.as_deref());
-            }
-            // A member that changed its key alone would no longer reach the others.
-            Credential::SerfKey
-                if self.subsystems.pool.is_some() && self.start.has_new_serf_key() =>
-            {
-                return Err("serf.encrypt_key_file has changed and needs a restart; `tidings keys` changes the key of a running pool".to_owned());
-            }
-            Credential::SerfKey => return Ok(false),
-        }
-        Ok(true)
     }
 }

@@ -4,7 +4,7 @@
 //! [`apply_reload`](RunningAgent::apply_reload) changes the agent. So a configuration is applied completely or not
 //! at all, and the same one can be tried again.
 //!
-//! `credential_files` applies new tokens and certificates without a reload.
+//! [`renew`](RunningAgent::renew) applies new tokens and certificates without a reload.
 
 mod credential_files;
 mod start_settings;
@@ -16,21 +16,33 @@ use tidings_relay::NewAccess;
 use tidings_tls::ServerTls;
 use tracing::{error, info, warn};
 
-use crate::agent::{RunningAgent, load_token};
 use crate::config::Config;
 use crate::config::reload::{MergedConfig, merge};
 use crate::credentials::certificates::{has_peers_tls, http_tls};
 use crate::credentials::secret_file::read_rpc_auth;
-use crate::credentials::token::TokenText;
+use crate::credentials::token::{TokenText, load_token};
+use crate::error_chain;
 use crate::pool::{ReloadableSettings, reloadable_settings};
+use crate::process::logging::Logging;
 use crate::roles::NewTls;
 use crate::sources::nomad::check_credentials;
+use crate::subsystems::RunningSubsystems;
 use crate::wiring;
 pub(crate) use credential_files::{Credential, CredentialFiles};
 pub(crate) use start_settings::StartSettings;
 
 /// How long a reload waits for the timeline to accept its settings. No other reload can begin in this time.
 const SETTINGS_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The parts of an agent that a reload can change.
+pub(crate) struct RunningAgent {
+    pub(crate) config: Config,
+    pub(crate) token: Option<TokenText>,
+    pub(crate) logging: Option<Logging>,
+    pub(crate) subsystems: RunningSubsystems,
+    pub(crate) credential_files: CredentialFiles,
+    pub(crate) start: StartSettings,
+}
 
 /// A prepared reload.
 pub(crate) struct Reload {
@@ -77,20 +89,20 @@ impl RunningAgent {
         let mut merged = merge(&self.config, config)?;
         let credential_files = CredentialFiles::new(&merged.config);
         // The files may have changed even if the settings have not.
-        let token = load_token(&merged.config).map_err(|error| crate::error_chain(&error))?;
+        let token = load_token(&merged.config.http).map_err(|error| error_chain(&error))?;
         let role = &self.subsystems.role;
         let access = role.read_access(&merged.config, token.as_ref())?;
         let tls = role.read_tls(&merged.config)?;
         let http_tls = match self.subsystems.http.tls() {
-            Some(_) => http_tls(&merged.config.http).map_err(|error| crate::error_chain(&error))?,
+            Some(_) => http_tls(&merged.config.http).map_err(|error| error_chain(&error))?,
             None => None,
         };
         let pool = match &self.subsystems.pool {
             Some(_) => Some(reloadable_settings(&merged.config)?),
             None => None,
         };
-        let rpc_auth = read_rpc_auth(&merged.config).map_err(|error| crate::error_chain(&error))?;
-        check_credentials(&merged.config).map_err(|error| crate::error_chain(&error))?;
+        let rpc_auth = read_rpc_auth(&merged.config).map_err(|error| error_chain(&error))?;
+        check_credentials(&merged.config).map_err(|error| error_chain(&error))?;
         merged.needs_restart.extend(self.start.changed_files());
         if role.tls().is_some() != has_peers_tls(&merged.config) {
             // Servers on one machine derive their certificates from the token, and cannot switch TLS on or off.
@@ -161,6 +173,60 @@ impl RunningAgent {
         self.config = merged.config;
         self.token = token;
         self.credential_files = credential_files;
+    }
+
+    /// Reads the files of a credential, uses them, and logs the result.
+    pub(crate) fn renew(&mut self, credential: Credential) {
+        match self.try_renew(credential) {
+            Ok(true) => info!("renewed {}", credential.name()),
+            Ok(false) => {}
+            Err(reason) => self.credential_files.report_failure(credential, &reason),
+        }
+    }
+
+    /// Returns whether anything has changed. The error is a sentence.
+    fn try_renew(&mut self, credential: Credential) -> Result<bool, String> {
+        let (config, role) = (self.config.clone(), self.subsystems.role.clone());
+        match credential {
+            Credential::Token => {
+                let token = load_token(&config.http).map_err(|error| error_chain(&error))?;
+                if token == self.token {
+                    return Ok(false);
+                }
+                self.replace_http_server(&config, token.as_ref())?;
+                self.token = token;
+            }
+            Credential::HttpTls => {
+                let tls = http_tls(&config.http).map_err(|error| error_chain(&error))?;
+                let token = self.token.clone();
+                if self.replace_http_tls(tls) && token.is_none() {
+                    self.replace_http_server(&config, token.as_ref())?;
+                }
+            }
+            Credential::PeersTls => match role.read_tls(&config)? {
+                Some(tls) => tls.apply(),
+                None => return Ok(false),
+            },
+            Credential::RelayAccess => match role.read_access(&config, self.token.as_ref())? {
+                Some(access) => role.apply_access(access),
+                None => return Ok(false),
+            },
+            Credential::SerfRpcAuth => {
+                let Some(pool) = &self.subsystems.pool else {
+                    return Ok(false);
+                };
+                let secret = read_rpc_auth(&config).map_err(|error| error_chain(&error))?;
+                pool.replace_rpc_auth(secret.as_deref());
+            }
+            // A member that changed its key alone would no longer reach the others.
+            Credential::SerfKey
+                if self.subsystems.pool.is_some() && self.start.has_new_serf_key() =>
+            {
+                return Err("serf.encrypt_key_file has changed and needs a restart; `tidings keys` changes the key of a running pool".to_owned());
+            }
+            Credential::SerfKey => return Ok(false),
+        }
+        Ok(true)
     }
 
     /// Logs which changes are in effect, and names each one that is not.

@@ -8,6 +8,7 @@
 //!
 //! The role starts before the HTTP server, and stops after it.
 
+mod advertised;
 pub(crate) mod join_report;
 pub(crate) mod known_servers;
 mod relay;
@@ -27,20 +28,11 @@ use crate::config::Config;
 use crate::credentials::certificates::peers_tls;
 use crate::credentials::token::TokenText;
 use crate::error::StartError;
-use crate::pool::PoolPlan;
 use crate::process::reserved_port::ReservedPort;
 use crate::roles::known_servers::KnownServers;
+pub(crate) use advertised::AdvertisedAddresses;
 pub(crate) use relay::Relay;
 pub(crate) use server::Server;
-
-/// The addresses that an agent advertises to other agents.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct AdvertisedAddresses {
-    /// Address for other servers. `None` unless the agent is a server of a cluster.
-    pub(crate) peer: Option<String>,
-    /// Address of the HTTP API. Empty if other machines cannot reach it.
-    pub(crate) http: String,
-}
 
 /// The role of this agent. Clones are handles to the same one.
 #[derive(Clone)]
@@ -83,9 +75,9 @@ impl Role {
         data_dir: &Path,
         ports: RolePorts,
         servers: &Arc<KnownServers>,
-        pool: Option<&PoolPlan>,
+        is_relay: bool,
     ) -> Result<Role, StartError> {
-        if relay::is_relay(config, pool).await {
+        if is_relay {
             let relay = Relay::start(config, data_dir, ports.http, servers).await;
             return relay.map(Role::Relay);
         }
@@ -247,7 +239,7 @@ impl Role {
 }
 
 /// Checks whether a server listens at a peer address. The error is the reason.
-async fn check_server(address: &str, tls: Option<&PeersTls>) -> Result<(), String> {
+pub(crate) async fn check_server(address: &str, tls: Option<&PeersTls>) -> Result<(), String> {
     match discover(&[address.to_owned()], tls).await {
         Ok(_) => Ok(()),
         // A server that does not belong to a cluster yet answers with an empty list.

@@ -12,16 +12,15 @@ use tidings_client::{ClientConfig, TlsConfig, Token};
 use tidings_raft::{PeersTls, discover, stored_node_id};
 use tidings_recorder::{MEMBER_TOPIC, Member};
 use tidings_relay::{FindServers, NewAccess, RelayConfig};
-use tracing::{debug, warn};
+use tracing::warn;
 
 use crate::config::Config;
 use crate::credentials::certificates::peers_tls;
 use crate::credentials::token::{TokenText, configured_token, read_token};
 use crate::error::StartError;
-use crate::pool::PoolPlan;
-use crate::roles::known_servers::{KnownServers, has_gossip_port};
+use crate::roles::advertised::AdvertisedAddresses;
+use crate::roles::known_servers::KnownServers;
 use crate::roles::server::{reachable_address, with_scheme};
-use crate::roles::{AdvertisedAddresses, check_server};
 
 /// Name of the spool's directory in the data directory.
 const SPOOL_DIR: &str = "spool";
@@ -33,33 +32,6 @@ pub(crate) struct Relay {
     relay: tidings_relay::Relay,
     advertised: AdvertisedAddresses,
     tls: Option<PeersTls>,
-}
-
-/// Whether the agent is a relay. `pool` is the pool that it will join.
-pub(crate) async fn is_relay(config: &Config, pool: Option<&PoolPlan>) -> bool {
-    let has_servers = !config.peers.join.is_empty() || !config.relay.servers.is_empty();
-    if config.server.enabled || !has_servers {
-        return false;
-    }
-    let Some(pool) = pool
-        .filter(|_| config.relay.own_timeline_without_servers && config.relay.servers.is_empty())
-    else {
-        return true;
-    };
-    let tls = peers_tls(config).ok().flatten();
-    let mut has_pool = false;
-    for address in &config.peers.join {
-        if !has_gossip_port(address) && check_server(address, tls.as_ref()).await.is_ok() {
-            return true;
-        }
-        match pool.has_server(address).await {
-            Ok(true) => return true,
-            Ok(false) => has_pool = true,
-            // No server answers yet. The agent keeps trying, and its log and status show the reason.
-            Err(error) => debug!(address, %error, "cannot list the members of the pool"),
-        }
-    }
-    !has_pool
 }
 
 impl Relay {

@@ -12,7 +12,7 @@ use crate::config::{Config, HttpConfig, PeersConfig as PeersSettings};
 use crate::credentials::certificates::peers_tls;
 use crate::error::StartError;
 use crate::process::reserved_port::ReservedPort;
-use crate::roles::AdvertisedAddresses;
+use crate::roles::advertised::AdvertisedAddresses;
 use crate::roles::known_servers::KnownServers;
 use crate::wiring;
 

@@ -39,11 +39,11 @@ use tracing::{error, info, warn};
 
 use crate::config::Config;
 use crate::error::StartError;
-use crate::sources::gluster::GlusterServerId;
 use crate::sources::gluster::backlog::Backlog;
 use crate::sources::gluster::listener::Listener;
 use crate::sources::gluster::metrics::GlusterMetrics;
 use crate::sources::gluster::other_servers;
+use crate::sources::gluster::server_id::GlusterServerId;
 use crate::sources::gluster::shared_settings::{self, ServerAccess};
 
 /// Pause before a group is submitted again, unless the sink returns another one.
