@@ -7,6 +7,7 @@ use tidings_store::{IncomingError, IncomingFile, IncomingSnapshot, SnapshotOffer
 use tidings_timeline::{StateMachine, TimelineId};
 use tokio::{
     sync::{mpsc, oneshot},
+    task::JoinHandle,
     time::{self, Instant},
 };
 
@@ -59,7 +60,19 @@ struct CurrentTransfer {
     head: SnapshotHead,
     /// Queue of the writer, in the order in which the chunks arrived.
     jobs: mpsc::Sender<Job>,
+    /// Ends when the queue is closed and empty.
+    worker: JoinHandle<()>,
     used: Instant,
+}
+
+impl CurrentTransfer {
+    /// Waits until the chunks that have arrived are written. Otherwise, a server whose disk is slower than its
+    /// network would request them again after each interruption.
+    async fn write_queued_chunks(self) {
+        drop(self.jobs);
+        // If the worker has panicked, the next transfer repeats its chunks.
+        let _ = self.worker.await;
+    }
 }
 
 enum Job {
@@ -131,23 +144,28 @@ impl SnapshotReceiver {
                 &higher,
             )));
         }
-        let number = {
-            let mut state = self.state.lock();
-            if state.installing {
-                return Err(unexpected(
-                    "this server is installing a snapshot; retry later",
-                ));
-            }
-            if let Some(current) = &state.current
-                && current.ballot > ballot
-            {
-                return Ok(OfferResponse::HigherBallot(convert::ballot_to_wire(
-                    &current.ballot,
-                )));
-            }
-            state.current = None;
-            state.last += 1;
-            state.last
+        let number = loop {
+            let previous = {
+                let mut state = self.state.lock();
+                if state.installing {
+                    return Err(unexpected(
+                        "this server is installing a snapshot; retry later",
+                    ));
+                }
+                if let Some(current) = &state.current
+                    && current.ballot > ballot
+                {
+                    return Ok(OfferResponse::HigherBallot(convert::ballot_to_wire(
+                        &current.ballot,
+                    )));
+                }
+                let Some(previous) = state.current.take() else {
+                    state.last += 1;
+                    break state.last;
+                };
+                previous
+            };
+            previous.write_queued_chunks().await;
         };
         let offer = SnapshotOffer {
             state_bytes: offer.state_bytes,
@@ -165,6 +183,13 @@ impl SnapshotReceiver {
         let (missing, bytes) = started.map_err(|error| malformed(&error))?;
         self.check_disk_space(bytes)?;
         let (jobs, queue) = mpsc::channel(CHUNKS_IN_FLIGHT_MAX);
+        let worker = Worker {
+            machine: self.machine().clone(),
+            number,
+            frame: head.frame.get(),
+            timeline: self.local.timeline(),
+        };
+        let worker = tokio::spawn(Arc::new(worker).run(queue));
         {
             let mut state = self.state.lock();
             if state.last != number || state.installing {
@@ -177,6 +202,7 @@ impl SnapshotReceiver {
                 ballot,
                 head: head.clone(),
                 jobs,
+                worker,
                 used: Instant::now(),
             });
         }
@@ -186,13 +212,6 @@ impl SnapshotReceiver {
             bytes,
             "receiving a snapshot from the leader"
         );
-        let worker = Worker {
-            machine: self.machine().clone(),
-            number,
-            frame: head.frame.get(),
-            timeline: self.local.timeline(),
-        };
-        tokio::spawn(Arc::new(worker).run(queue));
         Ok(OfferResponse::Files {
             transfer: number,
             missing: missing
