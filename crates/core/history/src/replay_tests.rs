@@ -420,7 +420,7 @@ proptest! {
             prop_assert_eq!((diff.to.index, diff.to.deleted), (new.0, new.1));
             let values = (old.and_then(|it| it.2.clone()), new.2.clone());
             let is_listed = values.0 != values.1 && (old.is_some() || from.is_some());
-            let changes = diff.comparison.changes.iter();
+            let changes = diff.changes.iter();
             let changes = changes.map(|it| [&it.old, &it.new].map(|it| it.as_ref().map(ToString::to_string)).into());
             prop_assert_eq!(changes.collect::<Vec<(_, _)>>(), Vec::from_iter(is_listed.then_some(values)));
         }

@@ -406,9 +406,8 @@ impl http_body::Body for MeasuredBody {
 mod tests {
     use std::net::Ipv4Addr;
 
-    use http::StatusCode;
-
     use futures_util::StreamExt;
+    use http::StatusCode;
     use http_body_util::BodyExt;
 
     use super::*;
