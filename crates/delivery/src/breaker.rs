@@ -14,7 +14,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use tidings_api_types::deliveries::BreakerState;
 use tidings_pacing::Backoff;
 use tokio::time::Instant;
 
@@ -26,19 +26,6 @@ const OPEN_MIN: Duration = Duration::from_secs(1);
 const OPEN_MAX: Duration = Duration::from_secs(60);
 /// Time limit for the result of a probe. After it, another webhook may probe.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// State of a host's circuit breaker.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum BreakerState {
-    /// Requests are sent.
-    #[default]
-    Closed,
-    /// No requests are sent.
-    Open,
-    /// One request probes whether the host responds again.
-    HalfOpen,
-}
 
 /// The circuit breakers of all hosts. Pure: the caller passes the time, which must be monotonic. If the clock were
 /// set back, an open breaker would stay open until the clock caught up.

@@ -15,12 +15,13 @@ use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tracing::{info, warn};
 
 use crate::breaker::Breakers;
+use crate::formats;
 use crate::lane::{DeliveryLane, RETRY_RECORDS};
 use crate::network::allowed_networks::AllowedNetworks;
 use crate::records::server_assignment::{
     ACTIVE_SERVERS_RECORD, ActiveServers, LEADER_SILENCE_MAX, SendLease, ServerMonitor,
 };
-use crate::registry::connection_check::{WebhookTest, WebhookTestResult};
+use crate::registry::connection_check::{WebhookTest, commands_to_record_test};
 use crate::registry::owner::ownership_of;
 use crate::registry::{
     assignment_records, read_webhook, recorded_progress, to_json, webhook_version, webhook_versions,
@@ -381,8 +382,7 @@ impl Supervisor {
                 let start = Instant::now();
                 let report = sinks.test(&test.webhook).await;
                 let ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
-                let result = WebhookTestResult::new(&server_name, report, ms);
-                if let Ok(group) = result.commands(&test_id) {
+                if let Ok(group) = commands_to_record_test(&test_id, &server_name, report, ms) {
                     // After an error, the client that waits for the result times out.
                     let _ = replica.propose(group).await;
                 }
@@ -506,7 +506,7 @@ impl Supervisor {
             Some(grants) => filter.limited_to(Arc::clone(grants) as _),
             None => filter,
         });
-        let parts = filter.and_then(|filter| Ok((filter, webhook.format.encoder(webhook)?)));
+        let parts = filter.and_then(|filter| Ok((filter, formats::encoder(webhook)?)));
         let (filter, encoder) = match parts {
             Ok(parts) => parts,
             Err(error) => {

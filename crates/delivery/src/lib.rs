@@ -35,32 +35,31 @@ mod signing_secret;
 mod sinks;
 mod webhook;
 
-pub use breaker::BreakerState;
 pub use delivery::{Delivery, DeliveryConfig};
 pub use event_position::EventPosition;
 pub use network::allowed_networks::AllowedNetworks;
 pub use network::outgoing_proxy::OutgoingProxy;
 pub use records::attempt_log::{Attempt, AttemptLog};
 pub use records::dead_letters::{DeadLetter, DeadLetters};
-pub use records::progress::{
-    Disabled, Failing, LastError, Progress, RecordedProgress, WebhookState,
-};
+pub use records::progress::{Progress, RecordedProgress};
 pub use records::server_assignment::is_server_down;
-pub use registry::connection_check::{WebhookTest, WebhookTestResult};
+pub use registry::connection_check::WebhookTest;
 pub use registry::secret_removal::commands_to_remove_secrets;
-pub use registry::webhook_change::{StartPosition, WebhookChange};
+pub use registry::webhook_change::ApplyChange;
 pub use registry::{
-    RegisterError, RegisteredWebhook, commands_to_register, commands_to_remove, commands_to_resend,
-    commands_to_resolve_dead_letters,
+    NewOwner, RegisterError, RegisteredWebhook, commands_to_register, commands_to_remove,
+    commands_to_resend, commands_to_resolve_dead_letters,
 };
-pub use send_report::{ReceiverResponse, SendOutcome, SendReport};
+pub use send_report::{SendOutcome, SendReport};
 pub use sending::notice::NOTICE_TOPIC;
 pub use sending::progress_writer::UNRECORDED_EVENTS_MAX;
 pub use sinks::Sinks;
 pub use sinks::allowed_paths::AllowedPaths;
 pub use sinks::delivery_policy::DeliveryPolicy;
-pub use tidings_access::{Owner, OwnerKind};
-pub use webhook::{
-    BATCH_MAX, Format, GIVE_UP_TRIES, GIVE_UP_TRIES_MAX, KEEP_OLD_SECRET_S, KEEP_OLD_SECRET_S_MAX,
-    LANES_MAX, OldSecret, Pace, Secret, Tls, Webhook, WebhookError,
+pub use tidings_api_types::deliveries::BreakerState;
+pub use tidings_api_types::webhooks::{
+    BATCH_MAX, Disabled, Failing, Format, GIVE_UP_TRIES, GIVE_UP_TRIES_MAX, KEEP_OLD_SECRET_S,
+    KEEP_OLD_SECRET_S_MAX, LANES_MAX, LastError, ReceiverResponse, Secret, StartPosition,
+    WebhookChange, WebhookState, WebhookTestResult,
 };
+pub use webhook::{OldSecret, Pace, Tls, Webhook, WebhookError};

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use tidings_api_types::webhooks::ReceiverResponse;
 
 /// Result of sending events to a sink.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,19 +13,6 @@ pub struct SendReport {
     pub status: Option<u16>,
     /// What the receiver responded.
     pub response: ReceiverResponse,
-}
-
-/// The parts of a response that help an operator to find the cause of an error. The receiver can write anything into
-/// them, so they must be escaped wherever they are shown.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-pub struct ReceiverResponse {
-    /// Start of the body.
-    #[serde(rename = "Response", skip_serializing_if = "String::is_empty")]
-    pub body: String,
-    /// Target of a redirect, which is not followed.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub location: Option<String>,
 }
 
 /// How a sink responded to an event.

@@ -1,11 +1,13 @@
 use std::collections::BTreeMap;
-use std::fmt;
 use std::time::Duration;
 
 use http::{HeaderName, HeaderValue};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tidings_access::Creator;
+use tidings_api_types::webhooks::{
+    BATCH_MAX, Format, GIVE_UP_TRIES, GIVE_UP_TRIES_MAX, LANES_MAX, Secret,
+};
 use tidings_event::{
     Expression, ExpressionError, Filter, NamespaceSet, Severity, Timestamp, TopicSet,
 };
@@ -21,22 +23,10 @@ const SECRET_CHARS_MIN: usize = 16;
 const TOPICS_MAX: usize = 256;
 /// Limit of additional headers of a webhook.
 const HEADERS_MAX: usize = 32;
-/// Limit of events in a batch.
-pub const BATCH_MAX: usize = 10_000;
 /// Longest time that an event may wait for its batch to fill, in milliseconds.
 const BATCH_WAIT_MS_MAX: u64 = 60_000;
-/// Limit of lanes, and so of concurrent requests, of a webhook.
-pub const LANES_MAX: u16 = 64;
 /// Longest timeout of a response, in seconds.
 const TIMEOUT_S_MAX: u64 = 600;
-/// How long a replaced secret still signs requests by default, in seconds.
-pub const KEEP_OLD_SECRET_S: u64 = 24 * 3_600;
-/// Longest time for which a replaced secret can sign requests, in seconds.
-pub const KEEP_OLD_SECRET_S_MAX: u64 = 30 * 24 * 3_600;
-/// Default number of attempts to send an event that the receiver says it cannot process.
-pub const GIVE_UP_TRIES: u32 = 3;
-/// Largest such number.
-pub const GIVE_UP_TRIES_MAX: u32 = 100;
 /// Shortest time after which an event can be given up, in seconds.
 const GIVE_UP_AFTER_S_MIN: u64 = 1;
 
@@ -115,28 +105,6 @@ pub struct OldSecret {
     pub until: Timestamp,
 }
 
-/// Format in which a webhook gets events.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Format {
-    // Stored by name: add variants, but never rename or remove one.
-    /// One event as JSON, exactly as on the timeline.
-    #[default]
-    Event,
-    /// Events of GlusterFS, byte for byte as `glustereventsd` posts them. Other events are skipped.
-    Gluster,
-    /// All events of a transaction together, as in streams.
-    Frame,
-    /// CloudEvents 1.0.
-    CloudEvents,
-    /// A chat message for Slack, Mattermost or Rocket.Chat.
-    Slack,
-    /// The output of a template.
-    Template,
-    /// Log records of OpenTelemetry, as protobuf.
-    Otlp,
-}
-
 /// Certificates for TLS connections to a webhook, in PEM.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -175,10 +143,6 @@ pub struct Pace {
     #[serde(skip_serializing_if = "is_give_up_tries_default")]
     pub give_up_tries: u32,
 }
-
-/// Text that is never printed.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Secret(String);
 
 /// Why a webhook is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -349,7 +313,7 @@ impl Webhook {
             ("authorization", &self.authorization),
             ("secret", &self.secret),
         ] {
-            if secret.as_ref().is_some_and(|secret| !secret.can_be_sent()) {
+            if secret.as_ref().is_some_and(|secret| !can_be_sent(secret)) {
                 return Err(WebhookError::Secret { what });
             }
         }
@@ -372,7 +336,7 @@ impl Webhook {
             let reason = match HeaderName::from_bytes(name.as_bytes()) {
                 Err(_) => "a header name cannot have such characters",
                 Ok(name) if RESERVED_HEADERS.contains(&name.as_str()) => "tidings sets it itself",
-                Ok(_) if !value.can_be_sent() => {
+                Ok(_) if !can_be_sent(value) => {
                     "its value is empty or has characters that cannot be sent"
                 }
                 Ok(_) => continue,
@@ -492,33 +456,15 @@ impl Tls {
     }
 }
 
-// === impl Secret ===
-
-impl Secret {
-    /// Wraps a text.
-    pub fn new(text: impl Into<String>) -> Secret {
-        Secret(text.into())
-    }
-
-    /// The text.
-    pub(crate) fn reveal(&self) -> &str {
-        &self.0
-    }
-
-    fn can_be_sent(&self) -> bool {
-        !self.0.is_empty() && HeaderValue::from_str(&self.0).is_ok()
-    }
-}
-
-impl fmt::Debug for Secret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Secret(…)")
-    }
+/// Whether a secret can be sent in a header.
+fn can_be_sent(secret: &Secret) -> bool {
+    !secret.reveal().is_empty() && HeaderValue::from_str(secret.reveal()).is_ok()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ApplyChange as _;
 
     #[test]
     fn readers_see_only_the_host_of_a_webhook() {

@@ -13,9 +13,9 @@ use receiver::{Action, Receiver};
 use serde_json::{Value, json};
 use tidings_access::Creator;
 use tidings_delivery::{
-    AllowedNetworks, AllowedPaths, Attempt, Delivery, DeliveryConfig, RegisteredWebhook, Sinks,
-    Webhook, WebhookChange, WebhookState, commands_to_register, commands_to_remove,
-    commands_to_resend, commands_to_resolve_dead_letters,
+    AllowedNetworks, AllowedPaths, ApplyChange as _, Attempt, Delivery, DeliveryConfig,
+    RegisteredWebhook, Sinks, Webhook, WebhookChange, WebhookState, commands_to_register,
+    commands_to_remove, commands_to_resend, commands_to_resolve_dead_letters,
 };
 use tidings_event::{Limits, NewEvent, Timestamp};
 use tidings_raft::{DiskLimits, QueueLimits, Replica, ReplicaConfig, VerifyHistory};
@@ -89,6 +89,7 @@ async fn register(replica: &Replica, name: &str, json: Value) {
                 &replica.state(),
                 name,
                 change,
+                None,
                 false,
                 Timestamp::from(SystemTime::now()),
             )
@@ -206,7 +207,7 @@ async fn webhook_that_was_down_catches_up_without_delaying_others() {
         find(&replica, "down").progress.failing.is_some()
     })
     .await;
-    let described = find(&replica, "down").describe(replica.state().index);
+    let described = json!(find(&replica, "down").describe(replica.state().index));
     assert_eq!(described["State"], "failing");
     assert_eq!(described["Lag"], 6);
 
@@ -250,7 +251,7 @@ async fn disabled_webhook_gets_events_again_after_a_change() {
     let headers = &receiver.requests()[0].headers;
     assert_eq!(headers["authorization"], "Bearer tok");
     assert!(headers["webhook-signature"].starts_with("v1,"));
-    let described = find(&replica, "w").describe(replica.state().index);
+    let described = json!(find(&replica, "w").describe(replica.state().index));
     assert!(!described.to_string().contains("tok") && !described.to_string().contains(SECRET));
 
     // The transaction that was interrupted is sent again as a whole.
@@ -854,15 +855,14 @@ async fn webhook_gets_only_what_its_creator_may_see() {
         propose(&replica, group).await;
     };
     put_policy("T").await;
-    let mut change: WebhookChange =
-        serde_json::from_value(json!({ "Url": receiver.url() })).unwrap();
+    let change: WebhookChange = serde_json::from_value(json!({ "Url": receiver.url() })).unwrap();
     let creator = Creator {
         policies: vec!["team".to_owned()],
         ..Creator::default()
     };
-    change.new_owner = Some((String::new(), Some(creator)));
+    let owner = Some((String::new(), Some(creator)));
     let now = Timestamp::from(SystemTime::now());
-    let group = commands_to_register(&replica.state(), "w", change, true, now);
+    let group = commands_to_register(&replica.state(), "w", change, owner, true, now);
     propose(&replica, group.unwrap()).await;
     let delivery = start(&replica);
     publish(&replica, "U", 1..=2).await;

@@ -107,7 +107,7 @@ async fn change_webhook<T>(
 ) -> Option<T> {
     let make = |view: &StateView, now| {
         let change: WebhookChange = serde_json::from_value(change.clone()).expect("a valid change");
-        commands_to_register(view, name, change, false, now)
+        commands_to_register(view, name, change, None, false, now)
     };
     propose(cluster, rng, make, see).await
 }

@@ -18,7 +18,7 @@ mod token;
 
 pub use grants::{Grants, SENSITIVE_TOPICS};
 pub use issuer::{ISSUER_PREFIX, ISSUERS_MAX, Issuer, IssuerError, IssuerGrant};
-pub use owner::{Owner, OwnerKind, Ownership, access_records};
+pub use owner::{Owner, Ownership, access_records};
 pub use policy::{Level, Permission, Policy, PolicyError, RESERVED_TOPICS, Right, Rights, Rule};
 pub use records::{
     ANONYMOUS_POLICY, POLICIES_MAX, POLICY_PREFIX, TOKEN_PREFIX, TOKENS_MAX, find_policy,

@@ -5,7 +5,8 @@
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
+use tidings_api_types::webhooks::{self, OwnerKind};
 use tidings_event::{DEFAULT_NAMESPACE, Timestamp};
 use tidings_timeline::{RecordKind, StateView};
 
@@ -21,8 +22,7 @@ const APPLICATION_PREFIX: &str = "app/";
 const JWT_PREFIX: &str = "jwt/";
 
 /// The owner of a webhook or counter, and its current access.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "PascalCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Owner {
     /// The kind of caller.
     pub kind: OwnerKind,
@@ -37,26 +37,7 @@ pub struct Owner {
     /// Why it has no access, as a sentence; `None` while it has.
     pub problem: Option<String>,
     /// What it may see; `None` for everything.
-    #[serde(skip)]
     pub grants: Option<Arc<Grants>>,
-}
-
-/// The kinds of callers that can be owners.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum OwnerKind {
-    /// The agents' own token, or any caller of servers that need none.
-    Agents,
-    /// A stored token.
-    Token,
-    /// An application.
-    Application,
-    /// A caller with a token of an issuer. The ownership outlasts that token, which is renewed all the time.
-    Issuer,
-    /// A caller without a token.
-    Anonymous,
-    /// An earlier version has stored only the caller's policies.
-    Unknown,
 }
 
 /// What decides whether a webhook or counter has an owner with access. Many have the same.
@@ -100,6 +81,18 @@ impl Owner {
         match ownership {
             Some(ownership) => ownership.owner(view, now),
             None => Owner::new("", &[]),
+        }
+    }
+
+    /// The owner as the API shows it.
+    pub fn describe(&self) -> webhooks::Owner {
+        webhooks::Owner {
+            kind: self.kind.into(),
+            accessor: self.accessor.clone(),
+            name: self.name.clone(),
+            policies: self.policies.clone(),
+            expires: self.expires,
+            problem: self.problem.clone(),
         }
     }
 

@@ -17,41 +17,40 @@ mod slack;
 mod template;
 
 use bytes::Bytes;
+use tidings_api_types::webhooks::Format;
 use tidings_event::{FrameView, Rules, Timestamp};
 
-use crate::webhook::{Format, Webhook};
+use crate::webhook::Webhook;
 
 pub(crate) use encoder::{EncodeOutcome, EncodedEvent, Encoder};
 pub(crate) use markup::is_slack_url;
 
-impl Format {
-    /// Creates the encoder of a webhook.
-    ///
-    /// # Errors
-    /// The options or other settings do not fit the format. The error is a sentence.
-    pub(crate) fn encoder(self, webhook: &Webhook) -> Result<Box<dyn Encoder>, String> {
-        Ok(match self {
-            Format::Event => Box::new(event::EventEncoder),
-            Format::Gluster => Box::new(gluster::GlusterEncoder),
-            Format::Frame if webhook.pace.lanes > 1 => {
-                return Err("a frame has events of several keys: leave Lanes at 1".to_owned());
-            }
-            Format::Frame => Box::new(frame::FrameEncoder),
-            Format::CloudEvents => Box::new(cloudevent::CloudEventEncoder),
-            Format::Otlp => Box::new(otlp::OtlpEncoder::new(webhook)?),
-            Format::Slack => Box::new(slack::ChatEncoder::new(webhook)?),
-            Format::Template => Box::new(template::TemplateEncoder::new(webhook)?),
-        })
-    }
-
-    /// Names of the supported options.
-    pub(crate) fn options(self) -> &'static [&'static str] {
-        match self {
-            Format::Otlp => otlp::OPTIONS,
-            Format::Slack => slack::OPTIONS,
-            Format::Template => template::OPTIONS,
-            _ => &[],
+/// Creates the encoder of a webhook.
+///
+/// # Errors
+/// The options or other settings do not fit the format. The error is a sentence.
+pub(crate) fn encoder(webhook: &Webhook) -> Result<Box<dyn Encoder>, String> {
+    Ok(match webhook.format {
+        Format::Event => Box::new(event::EventEncoder),
+        Format::Gluster => Box::new(gluster::GlusterEncoder),
+        Format::Frame if webhook.pace.lanes > 1 => {
+            return Err("a frame has events of several keys: leave Lanes at 1".to_owned());
         }
+        Format::Frame => Box::new(frame::FrameEncoder),
+        Format::CloudEvents => Box::new(cloudevent::CloudEventEncoder),
+        Format::Otlp => Box::new(otlp::OtlpEncoder::new(webhook)?),
+        Format::Slack => Box::new(slack::ChatEncoder::new(webhook)?),
+        Format::Template => Box::new(template::TemplateEncoder::new(webhook)?),
+    })
+}
+
+/// Names of the options that a format supports.
+pub(crate) fn options(format: Format) -> &'static [&'static str] {
+    match format {
+        Format::Otlp => otlp::OPTIONS,
+        Format::Slack => slack::OPTIONS,
+        Format::Template => template::OPTIONS,
+        _ => &[],
     }
 }
 

@@ -2,6 +2,7 @@ use serde_json::{Value, json};
 use tidings_event::{Limits, NewEvent, Stamp};
 
 use super::*;
+use crate::ApplyChange as _;
 use crate::webhook::WebhookError;
 
 pub(super) fn webhook(mut change: Value) -> Result<Webhook, WebhookError> {
@@ -32,7 +33,7 @@ pub(super) fn encode(change: Value, event: Value) -> EncodeOutcome {
     let line = Bytes::from(line);
     let frame = FrameView::parse(&line).unwrap();
     let webhook = webhook(change).unwrap();
-    let encoder = webhook.format.encoder(&webhook).unwrap();
+    let encoder = encoder(&webhook).unwrap();
     let encoded = encoder.frame(frame.index(), &line);
     encoded.unwrap_or_else(|| encoder.event(&frame.events()[0], &line, Rules::built_in()))
 }
@@ -86,7 +87,7 @@ fn each_format_can_encode_a_test() {
         json!({ "Format": "template", "Options": { "template": "\"{{ Type }}\"" } }),
     ] {
         let webhook = webhook(change).unwrap();
-        let encoder = webhook.format.encoder(&webhook).unwrap();
+        let encoder = encoder(&webhook).unwrap();
         let encoded = encode_test(&*encoder, "id-1", Timestamp::default()).unwrap();
         let text = String::from_utf8(encoded.body.to_vec()).unwrap();
         let is_test = text.contains("WebhookTest") || text.contains("Test of this webhook");

@@ -6,12 +6,13 @@
 use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
+use tidings_api_types::webhooks::ReceiverResponse;
 use tidings_event::Timestamp;
 
 use crate::event_position::EventPosition;
 use crate::lane::KeyShare;
 use crate::outgoing_event::OutgoingEvent;
-use crate::send_report::{ReceiverResponse, SendOutcome, SendReport};
+use crate::send_report::{SendOutcome, SendReport};
 
 /// Limit of failed attempts in the log of a webhook.
 const FAILED_MAX: usize = 30;

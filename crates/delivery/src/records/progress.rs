@@ -1,9 +1,10 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use tidings_api_types::deliveries::BreakerState;
+use tidings_api_types::webhooks::{Disabled, Failing, LastError, WebhookState};
 use tidings_event::{Index, Timestamp};
 
-use crate::breaker::BreakerState;
 use crate::event_position::EventPosition;
 use crate::lane::KeyShare;
 
@@ -59,52 +60,6 @@ pub struct Progress {
     /// Set when the webhook has asked for no more events.
     #[serde(skip_serializing_if = "is_default")]
     pub disabled: Option<Disabled>,
-}
-
-/// A series of failed attempts.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct Failing {
-    /// Time of the first failure.
-    pub since: Timestamp,
-    /// Number of attempts since then.
-    pub attempts: u32,
-    /// Error of the last attempt, as a sentence.
-    pub error: String,
-}
-
-/// The most recent error of a lane.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct LastError {
-    /// When it occurred.
-    pub time: Timestamp,
-    /// The error, as a sentence.
-    pub error: String,
-}
-
-/// A webhook that has asked for no more events.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct Disabled {
-    /// When it asked.
-    pub since: Timestamp,
-    /// Its response, as a sentence.
-    pub reason: String,
-}
-
-/// Delivery state of a webhook.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum WebhookState {
-    /// The webhook accepts events.
-    Delivering,
-    /// The last attempt failed. The event is retried, and later events wait.
-    Failing,
-    /// An operator has paused the webhook. Nothing is sent until it is resumed.
-    Paused,
-    /// The webhook has asked for no more events. Nothing is sent until an operator resumes or changes it.
-    Disabled,
 }
 
 impl Progress {

@@ -4,11 +4,12 @@
 //! record, so the servers need no connections for this beyond those that replicate the timeline.
 
 use serde::{Deserialize, Serialize};
+use tidings_api_types::webhooks::WebhookTestResult;
 use tidings_event::Timestamp;
 use tidings_timeline::{CommandGroup, RecordError, StateView};
 
 use crate::registry::{to_json, unconditional};
-use crate::send_report::{ReceiverResponse, SendOutcome, SendReport};
+use crate::send_report::{SendOutcome, SendReport};
 use crate::webhook::Webhook;
 
 /// Age at which a test expires, in seconds. No server starts it any more, and the leader removes its records.
@@ -29,25 +30,6 @@ pub struct WebhookTest {
     pub server: Option<String>,
     /// When the test was requested.
     pub since: Timestamp,
-}
-
-/// Result of a [`WebhookTest`] on one server.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct WebhookTestResult {
-    /// Name of the server.
-    pub node: String,
-    /// Whether the webhook accepted the test event.
-    pub ok: bool,
-    /// HTTP status of the response.
-    pub status: Option<u16>,
-    /// Why the test failed, as a sentence.
-    pub error: Option<String>,
-    /// Duration, in milliseconds.
-    pub ms: u64,
-    /// What the receiver responded. Untrusted text.
-    #[serde(flatten)]
-    pub response: ReceiverResponse,
 }
 
 impl WebhookTest {
@@ -98,29 +80,30 @@ impl WebhookTest {
     }
 }
 
-impl WebhookTestResult {
-    pub(crate) fn new(node: &str, report: SendReport, ms: u64) -> WebhookTestResult {
-        let error = match report.outcome {
-            SendOutcome::Accepted => None,
-            SendOutcome::Gone { reason }
-            | SendOutcome::Rejected { reason }
-            | SendOutcome::Discarded { reason, .. }
-            | SendOutcome::Unprocessable { reason } => Some(reason),
-            SendOutcome::Failed { error, .. } => Some(error),
-        };
-        WebhookTestResult {
-            node: node.to_owned(),
-            ok: error.is_none(),
-            status: report.status,
-            error,
-            ms,
-            response: report.response,
-        }
-    }
-
-    pub(crate) fn commands(&self, id: &str) -> Result<CommandGroup, RecordError> {
-        command_to_write(&format!("{RESULT_RECORDS}{id}/{}", self.node), self)
-    }
+/// The commands that record a server's result of the test with this ID.
+pub(crate) fn commands_to_record_test(
+    id: &str,
+    node: &str,
+    report: SendReport,
+    ms: u64,
+) -> Result<CommandGroup, RecordError> {
+    let error = match report.outcome {
+        SendOutcome::Accepted => None,
+        SendOutcome::Gone { reason }
+        | SendOutcome::Rejected { reason }
+        | SendOutcome::Discarded { reason, .. }
+        | SendOutcome::Unprocessable { reason } => Some(reason),
+        SendOutcome::Failed { error, .. } => Some(error),
+    };
+    let result = WebhookTestResult {
+        node: node.to_owned(),
+        ok: error.is_none(),
+        status: report.status,
+        error,
+        ms,
+        response: report.response,
+    };
+    command_to_write(&format!("{RESULT_RECORDS}{id}/{node}"), &result)
 }
 
 fn command_to_write(name: &str, value: &impl Serialize) -> Result<CommandGroup, RecordError> {

@@ -1,9 +1,10 @@
 //! Decides which secrets a webhook keeps after a change.
 
+use tidings_api_types::webhooks::KEEP_OLD_SECRET_S;
 use tidings_event::Timestamp;
 
 use crate::sinks;
-use crate::webhook::{KEEP_OLD_SECRET_S, OldSecret, Webhook};
+use crate::webhook::{OldSecret, Webhook};
 
 /// Limit of replaced secrets that still sign requests.
 const OLD_SECRETS_MAX: usize = 4;

@@ -7,30 +7,31 @@ pub(crate) mod owner;
 pub(crate) mod secret_removal;
 pub(crate) mod webhook_change;
 
-use std::collections::BTreeMap;
 use std::time::SystemTime;
 
 use memchr::memmem::Finder;
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
 use thiserror::Error;
-use tidings_access::Owner;
+use tidings_access::{Creator, Owner};
+use tidings_api_types::deliveries::{BreakerState, DeliveryStatus};
+use tidings_api_types::webhooks::{
+    Format, Secret, StartPosition, WebhookChange, WebhookDetails, WebhookState, WebhookSummary,
+};
 use tidings_event::{Index, Timestamp};
 use tidings_timeline::{
     CommandGroup, RECORDS_MAX, Record, RecordChange, RecordError, RecordKind, StateView,
 };
 use tracing::warn;
 
-use crate::breaker::BreakerState;
 use crate::lane::{DeliveryLane, KeyShare, LaneKind, RETRY_RECORDS};
 use crate::network::network_url::stored_url;
 use crate::records::attempt_log::AttemptLog;
 use crate::records::dead_letters::{DeadLetter, DeadLetters};
-use crate::records::progress::{Progress, RecordedProgress, WebhookState};
+use crate::records::progress::{Progress, RecordedProgress};
 use crate::records::server_assignment::ACTIVE_SERVERS_RECORD;
 use crate::registry::owner::{owner_of, pause_warning};
-use crate::registry::webhook_change::{StartPosition, WebhookChange};
-use crate::webhook::{Format, Secret, Webhook, WebhookError};
+use crate::registry::webhook_change::ApplyChange;
+use crate::webhook::{Webhook, WebhookError};
 
 /// Limit of registered webhooks.
 const WEBHOOKS_MAX: usize = 200_000;
@@ -211,11 +212,22 @@ impl RegisteredWebhook {
         of_owner.or_else(|| self.webhook.warning())
     }
 
-    /// Adds the fields that the settings and the delivery status have in common.
-    fn add_owner_and_warning(&self, description: &mut Value) {
-        description["Owner"] = json!(self.owner);
-        if let Some(warning) = self.warning() {
-            description["Warning"] = warning.into();
+    /// The fields that the settings and the delivery status have in common.
+    fn summary(&self, newest: Index) -> WebhookSummary {
+        let progress = &self.progress;
+        WebhookSummary {
+            name: self.webhook.name.clone(),
+            url: self.webhook.url.clone(),
+            state: self.state().into(),
+            index: progress.index,
+            lag: self.lag(newest),
+            missed: progress.missed,
+            given_up: progress.given_up,
+            dead_events: self.dead_events,
+            failing: progress.failing.clone(),
+            disabled: progress.disabled.clone(),
+            owner: Some(self.owner.describe()),
+            warning: self.warning(),
         }
     }
 
@@ -229,80 +241,59 @@ impl RegisteredWebhook {
         }
     }
 
-    /// The settings and the progress as JSON, without secrets. `newest` is the newest frame of the timeline.
-    pub fn describe(&self, newest: Index) -> Value {
-        let shown = |secret: &Option<Secret>| secret.as_ref().map(|_| "(set)");
-        let (webhook, progress) = (&self.webhook, &self.progress);
+    /// The settings and the progress, without secrets. `newest` is the newest frame of the timeline.
+    pub fn describe(&self, newest: Index) -> WebhookDetails {
+        let set = || "(set)".to_owned();
+        let shown = |secret: &Option<Secret>| secret.is_some().then(set);
+        let webhook = &self.webhook;
         let (tls, pace) = (&webhook.tls, &webhook.pace);
-        let headers = webhook.headers.keys().map(|name| (name.as_str(), "(set)"));
-        let headers: BTreeMap<&str, &str> = headers.collect();
         let old_secrets = webhook.old_secrets.iter().map(|old| old.until);
         let now = Timestamp::from(SystemTime::now());
-        let mut description = json!({
-            "Name": webhook.name,
-            "Url": webhook.url,
-            "Format": webhook.format,
-            "Options": webhook.options,
-            "Topics": webhook.topics,
-            "Namespace": webhook.namespace,
-            "Filter": webhook.filter,
-            "Severity": webhook.severity,
-            "BearerToken": shown(&webhook.bearer_token),
-            "Authorization": shown(&webhook.authorization),
-            "Secret": shown(&webhook.secret),
-            "Credentials": shown(&webhook.credentials),
-            "OldSecretUntil": old_secrets.filter(|until| *until > now).max(),
-            "Headers": headers,
-            "Ca": tls.ca.as_ref().map(|_| "(set)"),
-            "Certificate": tls.certificate.as_ref().map(|_| "(set)"),
-            "CertificateKey": shown(&tls.key),
-            "Batch": pace.batch,
-            "BatchWaitMs": pace.batch_wait_ms,
-            "Rate": pace.rate,
-            "Lanes": pace.lanes,
-            "TimeoutS": pace.timeout_s,
-            "GiveUpAfterS": pace.give_up_after_s,
-            "GiveUpOn": pace.give_up_on,
-            "GiveUpTries": pace.give_up_tries,
-            "State": self.state(),
-            "Index": progress.index,
-            "Lag": self.lag(newest),
-            "Missed": progress.missed,
-            "GivenUp": progress.given_up,
-            "DeadEvents": self.dead_events,
-            "Failing": progress.failing,
-            "Disabled": progress.disabled,
-        });
-        self.add_owner_and_warning(&mut description);
-        description
+        WebhookDetails {
+            summary: self.summary(newest),
+            format: webhook.format.into(),
+            options: webhook.options.clone(),
+            topics: webhook.topics.clone(),
+            namespace: webhook.namespace.clone(),
+            filter: webhook.filter.clone(),
+            severity: webhook.severity.map(Into::into),
+            bearer_token: shown(&webhook.bearer_token),
+            authorization: shown(&webhook.authorization),
+            secret: shown(&webhook.secret),
+            credentials: shown(&webhook.credentials),
+            old_secret_until: old_secrets.filter(|until| *until > now).max(),
+            headers: webhook
+                .headers
+                .keys()
+                .map(|name| (name.clone(), set()))
+                .collect(),
+            ca: tls.ca.is_some().then(set),
+            certificate: tls.certificate.is_some().then(set),
+            certificate_key: shown(&tls.key),
+            batch: pace.batch as u64,
+            batch_wait_ms: pace.batch_wait_ms,
+            rate: pace.rate,
+            lanes: pace.lanes,
+            timeout_s: pace.timeout_s,
+            give_up_after_s: pace.give_up_after_s,
+            give_up_on: pace.give_up_on.clone(),
+            give_up_tries: Some(pace.give_up_tries),
+        }
     }
 
-    /// The delivery status as JSON, without the settings.
-    pub fn delivery_status(&self, newest: Index, now: Timestamp) -> Value {
-        let progress = &self.progress;
-        let servers = self.lanes.iter().map(|lane| lane.server.as_str());
-        // A lane without recorded deliveries has no server.
-        let servers = servers.filter(|server| !server.is_empty());
-        let mut status = json!({
-            "Name": self.webhook.name,
-            "Url": self.webhook.url,
-            "State": self.state(),
-            "Server": servers.max(),
-            "Index": progress.index,
-            "Lag": self.lag(newest),
-            "LagS": self.lag_s(newest, now),
-            "Rate": self.rate(),
-            "Taken": progress.accepted,
-            "GivenUp": progress.given_up,
-            "DeadEvents": self.dead_events,
-            "Missed": progress.missed,
-            "Breaker": self.breaker(),
-            "LastError": progress.last_error,
-            "Failing": progress.failing,
-            "Disabled": progress.disabled,
-        });
-        self.add_owner_and_warning(&mut status);
-        status
+    /// The delivery status, without the settings.
+    pub fn delivery_status(&self, newest: Index, now: Timestamp) -> DeliveryStatus {
+        let servers = self.lanes.iter().map(|lane| &lane.server);
+        DeliveryStatus {
+            summary: self.summary(newest),
+            // A lane without recorded deliveries has no server.
+            server: servers.filter(|server| !server.is_empty()).max().cloned(),
+            lag_s: self.lag_s(newest, now),
+            rate: self.rate(),
+            accepted: self.progress.accepted,
+            breaker: self.breaker().into(),
+            last_error: self.progress.last_error.as_deref().cloned(),
+        }
     }
 
     /// Number of frames that the webhook is behind.
@@ -346,6 +337,9 @@ impl RegisteredWebhook {
     }
 }
 
+/// The accessor ID and the policies of the caller that becomes the owner: see [`Webhook::owner`] and [`Webhook::creator`].
+pub type NewOwner = (String, Option<Creator>);
+
 /// The commands that create or change a webhook. The timeline rejects them if the webhook has changed in the
 /// meantime. A change also clears a failure and re-enables a disabled webhook.
 ///
@@ -355,6 +349,7 @@ pub fn commands_to_register(
     view: &StateView,
     name_or_url: &str,
     change: WebhookChange,
+    new_owner: Option<NewOwner>,
     new_only: bool,
     now: Timestamp,
 ) -> Result<CommandGroup, RegisterError> {
@@ -372,8 +367,11 @@ pub fn commands_to_register(
     };
     let (from, keep_old_secret_s) = (change.from, change.keep_old_secret_s);
     let webhook_before = before.as_ref().map(|before| &before.webhook);
-    let (paused, has_new_owner) = (change.paused, change.new_owner.is_some());
+    let (paused, has_new_owner) = (change.paused, new_owner.is_some());
     let mut webhook = change.apply(&name, webhook_before)?;
+    if let Some(owner) = new_owner {
+        (webhook.owner, webhook.creator) = owner;
+    }
     // Once IDs count per namespace, no server without this format can be in the cluster.
     if webhook.format == Format::Otlp && !view.ids_per_namespace {
         return Err(RegisterError::FormatNeedsUpgrade);

@@ -68,7 +68,8 @@ fn without_secrets(mut webhook: Webhook) -> Webhook {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::WebhookChange;
+    use crate::ApplyChange as _;
+    use tidings_api_types::webhooks::WebhookChange;
 
     #[test]
     fn only_the_address_of_a_webhook_is_left() {

@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tidings_api_types::deliveries::BreakerState;
+use tidings_api_types::webhooks::{Disabled, Failing, LastError};
 
 use tidings_timeline::{Batch, Settings, StateMachine};
 
 use super::*;
-use crate::breaker::BreakerState;
 use crate::event_position::EventPosition;
-use crate::records::progress::{Disabled, Failing, LastError};
 
 thread_local! {
     /// Number of webhooks that this thread has decoded.
@@ -33,7 +33,7 @@ fn view_with_webhooks(count: usize) -> Arc<StateView> {
         let change = format!(r#"{{"Url":"http://a/{number}"}}"#);
         let change = serde_json::from_str(&change).unwrap();
         let name = format!("w{number}");
-        let group = commands_to_register(&timeline.view(), &name, change, true, time(0));
+        let group = commands_to_register(&timeline.view(), &name, change, None, true, time(0));
         let batch = Batch {
             time: time(0),
             groups: vec![group.unwrap().into_bytes()],
@@ -190,7 +190,7 @@ fn retries_of_dead_letters_have_a_limit() {
     };
     let change = serde_json::from_str(r#"{"Url":"http://a"}"#).unwrap();
     let empty = StateMachine::new(Settings::default()).view();
-    let mut view = apply(commands_to_register(&empty, "w", change, true, time(0)).unwrap());
+    let mut view = apply(commands_to_register(&empty, "w", change, None, true, time(0)).unwrap());
     for number in 0..=RESENDS_MAX {
         let mut dead = dead_letters(&view, "w");
         let letter = DeadLetter::new(

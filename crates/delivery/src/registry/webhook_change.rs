@@ -1,116 +1,17 @@
+//! Applies a change to a webhook, and checks the result.
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::{Deserialize, Deserializer};
-use tidings_access::Creator;
+use tidings_api_types::webhooks::{Format, KEEP_OLD_SECRET_S_MAX, Secret, WebhookChange};
 use tidings_event::Severity;
 
 use crate::network::network_url::{UrlLogin, stored_url};
 use crate::sinks;
 use crate::sinks::{UnusedSetting, unused_settings};
-use crate::webhook::{
-    Format, KEEP_OLD_SECRET_S_MAX, Pace, Secret, Tls, Webhook, WebhookError, every_namespace,
-    is_http, range_error,
-};
+use crate::webhook::{Pace, Tls, Webhook, WebhookError, every_namespace, is_http, range_error};
 
-/// Position on the timeline from which a webhook gets events.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StartPosition {
-    /// After the newest event.
-    Now,
-    /// The current entries of the state, then the events after them.
-    State,
-    /// The oldest event that the timeline keeps.
-    Beginning,
-    /// The frame with this index.
-    At(u64),
-}
-
-/// Settings to create or change a webhook. Missing fields keep their value, or get the default in a new webhook. Where
-/// `null` is allowed, it removes the value.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "PascalCase", deny_unknown_fields)]
-pub struct WebhookChange {
-    /// Required for a new webhook.
-    pub url: Option<String>,
-    /// See [`Webhook::format`].
-    pub format: Option<Format>,
-    /// See [`Webhook::options`]. Replaces all options.
-    pub options: Option<BTreeMap<String, String>>,
-    /// See [`Webhook::topics`].
-    pub topics: Option<Vec<String>>,
-    /// See [`Webhook::namespace`].
-    pub namespace: Option<String>,
-    /// Text or `null`: see [`Webhook::filter`].
-    #[serde(default, deserialize_with = "present")]
-    pub filter: Option<Option<String>>,
-    /// `"info"`, `"warning"`, `"error"` or `null`: see [`Webhook::severity`].
-    #[serde(default, deserialize_with = "present")]
-    pub severity: Option<Option<Severity>>,
-    /// Text or `null`: see [`Webhook::bearer_token`].
-    #[serde(default, deserialize_with = "present")]
-    pub bearer_token: Option<Option<Secret>>,
-    /// Text or `null`: see [`Webhook::authorization`].
-    #[serde(default, deserialize_with = "present")]
-    pub authorization: Option<Option<Secret>>,
-    /// Text or `null`: see [`Webhook::secret`].
-    #[serde(default, deserialize_with = "present")]
-    pub secret: Option<Option<Secret>>,
-    /// Text or `null`: see [`Webhook::credentials`].
-    #[serde(default, deserialize_with = "present")]
-    pub credentials: Option<Option<Secret>>,
-    /// How long a replaced secret still signs requests, in seconds. Without a new secret, this shortens the time of
-    /// those that were replaced before.
-    pub keep_old_secret_s: Option<u64>,
-    /// Text or `null` for each header to change: see [`Webhook::headers`]. `Authorization` sets
-    /// [`Webhook::authorization`].
-    #[serde(default)]
-    pub headers: BTreeMap<String, Option<Secret>>,
-    /// Text or `null`: see [`Tls::ca`].
-    #[serde(default, deserialize_with = "present")]
-    pub ca: Option<Option<String>>,
-    /// Text or `null`: see [`Tls::certificate`].
-    #[serde(default, deserialize_with = "present")]
-    pub certificate: Option<Option<String>>,
-    /// Text or `null`: see [`Tls::key`].
-    #[serde(default, deserialize_with = "present")]
-    pub certificate_key: Option<Option<Secret>>,
-    /// See [`Pace::batch`].
-    pub batch: Option<usize>,
-    /// See [`Pace::batch_wait_ms`].
-    pub batch_wait_ms: Option<u64>,
-    /// See [`Pace::rate`].
-    pub rate: Option<u32>,
-    /// See [`Pace::lanes`].
-    pub lanes: Option<u16>,
-    /// See [`Pace::timeout_s`].
-    pub timeout_s: Option<u64>,
-    /// See [`Pace::give_up_after_s`].
-    pub give_up_after_s: Option<u64>,
-    /// See [`Pace::give_up_on`].
-    pub give_up_on: Option<Vec<u16>>,
-    /// See [`Pace::give_up_tries`].
-    pub give_up_tries: Option<u32>,
-    /// See [`Webhook::paused`].
-    pub paused: Option<bool>,
-    /// `"now"`, `"state"`, `"beginning"` or an index. The default of a new webhook is `"now"`.
-    pub from: Option<StartPosition>,
-    /// The owner that a client asks for: `"self"`, or the accessor ID of a token. The API checks it, and sets `new_owner`.
-    pub owner: Option<String>,
-    /// See [`Webhook::owner`] and [`Webhook::creator`]. Clients cannot set it.
-    #[serde(skip)]
-    pub new_owner: Option<(String, Option<Creator>)>,
-}
-
-/// Deserializes a field that is present. `null` becomes `Some(None)`, a missing field stays `None`.
-fn present<'de, D, T>(deserializer: D) -> Result<Option<Option<T>>, D::Error>
-where
-    D: Deserializer<'de>,
-    T: Deserialize<'de>,
-{
-    Option::deserialize(deserializer).map(Some)
-}
-
-impl WebhookChange {
+/// Applies a [`WebhookChange`], which the API defines, to the stored settings.
+pub trait ApplyChange {
     /// Applies the change to a webhook, or creates a new one, and checks the result.
     ///
     /// If the URL changes to another receiver, stored secrets are not sent there: the change must contain them again, or
@@ -119,7 +20,11 @@ impl WebhookChange {
     ///
     /// # Errors
     /// The resulting webhook is invalid, or lacks secrets for its new receiver.
-    pub fn apply(self, name: &str, before: Option<&Webhook>) -> Result<Webhook, WebhookError> {
+    fn apply(self, name: &str, before: Option<&Webhook>) -> Result<Webhook, WebhookError>;
+}
+
+impl ApplyChange for WebhookChange {
+    fn apply(self, name: &str, before: Option<&Webhook>) -> Result<Webhook, WebhookError> {
         let is_new_secret = matches!(self.secret, Some(Some(_)));
         let keep_s = self.keep_old_secret_s.unwrap_or(0);
         if keep_s > KEEP_OLD_SECRET_S_MAX {
@@ -133,7 +38,7 @@ impl WebhookChange {
         let (url, login) = self.url.as_deref().map(stored_url).unzip();
         let login = login.flatten();
         let given = GivenSecrets::of(&self, login.as_ref());
-        let given_fields = self.given_fields(&given);
+        let given_fields = given_fields(&self, &given);
         let mut webhook = match before {
             Some(before) => before.clone(),
             None => new_webhook(name, url.as_deref().ok_or(WebhookError::NoUrl)?),
@@ -147,9 +52,6 @@ impl WebhookChange {
         set(&mut webhook.severity, self.severity);
         // Every event has at least this one.
         webhook.severity.take_if(|it| *it == Severity::Info);
-        if let Some(owner) = self.new_owner {
-            (webhook.owner, webhook.creator) = owner;
-        }
         set(&mut webhook.credentials, self.credentials);
         set(&mut webhook.secret, self.secret);
         let mut authorization = self.authorization;
@@ -201,25 +103,25 @@ impl WebhookChange {
             _ => Ok(webhook),
         }
     }
+}
 
-    /// The fields that this change sets, among those that can be an [`UnusedSetting`].
-    fn given_fields(&self, secrets: &GivenSecrets) -> Vec<&'static str> {
-        let fields = [
-            ("BearerToken", secrets.bearer_token),
-            ("Secret", secrets.secret),
-            ("Credentials", secrets.credentials),
-            ("Headers", !secrets.headers.is_empty()),
-            ("Ca", self.ca.is_some()),
-            ("Certificate", self.certificate.is_some()),
-            ("GiveUpOn", self.give_up_on.is_some()),
-            ("Options", self.options.is_some()),
-            ("Url", self.url.is_some()),
-            ("Topics", self.topics.is_some()),
-            ("Namespace", self.namespace.is_some()),
-        ];
-        let given = fields.into_iter().filter(|(_, is_given)| *is_given);
-        given.map(|(field, _)| field).collect()
-    }
+/// The fields that a change sets, among those that can be an [`UnusedSetting`].
+fn given_fields(change: &WebhookChange, secrets: &GivenSecrets) -> Vec<&'static str> {
+    let fields = [
+        ("BearerToken", secrets.bearer_token),
+        ("Secret", secrets.secret),
+        ("Credentials", secrets.credentials),
+        ("Headers", !secrets.headers.is_empty()),
+        ("Ca", change.ca.is_some()),
+        ("Certificate", change.certificate.is_some()),
+        ("GiveUpOn", change.give_up_on.is_some()),
+        ("Options", change.options.is_some()),
+        ("Url", change.url.is_some()),
+        ("Topics", change.topics.is_some()),
+        ("Namespace", change.namespace.is_some()),
+    ];
+    let given = fields.into_iter().filter(|(_, is_given)| *is_given);
+    given.map(|(field, _)| field).collect()
 }
 
 /// The secrets that a change contains.
@@ -341,33 +243,12 @@ fn new_webhook(name: &str, url: &str) -> Webhook {
     }
 }
 
-impl<'de> Deserialize<'de> for StartPosition {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<StartPosition, D::Error> {
-        #[derive(Deserialize)]
-        #[serde(untagged)]
-        enum Raw {
-            Index(u64),
-            Word(String),
-        }
-        let invalid = "From is \"now\", \"state\", \"beginning\" or an index";
-        match Raw::deserialize(deserializer).map_err(|_| serde::de::Error::custom(invalid))? {
-            Raw::Index(index) => Ok(StartPosition::At(index)),
-            Raw::Word(word) => match word.as_str() {
-                "now" => Ok(StartPosition::Now),
-                "state" => Ok(StartPosition::State),
-                "beginning" => Ok(StartPosition::Beginning),
-                _ => Err(serde::de::Error::custom(invalid)),
-            },
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use tidings_api_types::webhooks::{KEEP_OLD_SECRET_S, StartPosition};
     use tidings_event::Timestamp;
 
     use super::*;
-    use crate::webhook::KEEP_OLD_SECRET_S;
 
     fn change(json: &str) -> WebhookChange {
         serde_json::from_str(json).unwrap()

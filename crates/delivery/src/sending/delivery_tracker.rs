@@ -22,12 +22,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tidings_api_types::webhooks::{Disabled, Failing, LastError};
 use tidings_event::{Index, Timestamp};
 use tidings_pacing::{Backoff, with_jitter};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::event_position::EventPosition;
-use crate::records::progress::{Disabled, Failing, LastError, Progress};
+use crate::records::progress::Progress;
 use crate::send_report::SendOutcome;
 use crate::sending::unprocessable_run::UnprocessableRun;
 use crate::webhook::Pace;

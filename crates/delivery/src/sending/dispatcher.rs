@@ -2,6 +2,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tidings_api_types::deliveries::BreakerState;
 use tidings_event::{Index, Timestamp};
 use tidings_pacing::{Rate, RateLimiter};
 use tidings_raft::Replica;
@@ -9,7 +10,7 @@ use tidings_timeline::{CommandGroup, Outcome};
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
-use crate::breaker::{BreakerState, Breakers};
+use crate::breaker::Breakers;
 use crate::event_position::EventPosition;
 use crate::lane::{DeliveryLane, LaneKind};
 use crate::outgoing_event::OutgoingEvent;

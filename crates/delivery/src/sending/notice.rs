@@ -102,11 +102,11 @@ impl Notice {
 
 #[cfg(test)]
 mod tests {
+    use tidings_api_types::webhooks::{Disabled, Failing};
     use tidings_event::{Index, Timestamp};
 
     use super::*;
     use crate::lane::LaneKind;
-    use crate::records::progress::{Disabled, Failing};
 
     fn types(before: &Progress, now: &Progress) -> Vec<&'static str> {
         let lane = DeliveryLane {

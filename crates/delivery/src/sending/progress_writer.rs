@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tidings_api_types::deliveries::BreakerState;
 use tidings_event::Limits;
 use tidings_platform::Instant;
 use tidings_raft::Replica;
@@ -17,7 +18,6 @@ use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
-use crate::breaker::BreakerState;
 use crate::lane::DeliveryLane;
 use crate::records::progress::{Progress, RecordedProgress};
 use crate::registry::push_progress;

@@ -26,16 +26,17 @@ use std::time::SystemTime;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use tidings_api_types::webhooks::Secret;
 use tidings_event::Timestamp;
 
-use crate::formats::encode_test;
+use crate::formats::{self, encode_test};
 use crate::network::allowed_networks::AllowedNetworks;
 use crate::network::network_url::{UrlLogin, parse_network_url};
 use crate::outgoing_event::OutgoingEvent;
 use crate::send_report::SendReport;
 use crate::sinks::allowed_paths::AllowedPaths;
 use crate::sinks::tls::SinkTls;
-use crate::webhook::{Secret, Tls, Webhook, WebhookError};
+use crate::webhook::{Tls, Webhook, WebhookError};
 
 use sink::SendFuture;
 pub(crate) use sink::Sink;
@@ -103,7 +104,11 @@ impl SinkKind {
 /// A setting is invalid.
 pub(crate) fn check(webhook: &Webhook) -> Result<(), WebhookError> {
     let kind = SinkKind::of(&webhook.url).map_err(|reason| WebhookError::Url { reason })?;
-    let known = || kind.options().iter().chain(webhook.format.options());
+    let known = || {
+        kind.options()
+            .iter()
+            .chain(formats::options(webhook.format))
+    };
     let is_unknown = |name: &&String| !known().any(|known| known == name);
     if let Some(name) = webhook.options.keys().find(is_unknown) {
         let known: Vec<&str> = known().copied().collect();
@@ -127,7 +132,7 @@ pub(crate) fn check(webhook: &Webhook) -> Result<(), WebhookError> {
         SinkKind::Nats => nats::check(webhook),
         SinkKind::Kafka => kafka::check(webhook),
     }?;
-    let encoder = webhook.format.encoder(webhook).map(drop);
+    let encoder = formats::encoder(webhook).map(drop);
     encoder.map_err(WebhookError::Options)
 }
 
@@ -227,7 +232,7 @@ impl Sinks {
     /// Sends one test event, without retries. Nothing is recorded.
     pub async fn test(&self, webhook: &Webhook) -> SendReport {
         let id = ulid::Ulid::generate().to_string();
-        let encoder = webhook.format.encoder(webhook);
+        let encoder = formats::encoder(webhook);
         match encoder
             .and_then(|encoder| encode_test(&*encoder, &id, Timestamp::from(SystemTime::now())))
         {

@@ -24,11 +24,14 @@ pub mod webhooks;
 #[cfg(test)]
 mod document;
 mod error_code;
+mod extensible;
+mod nullable;
 #[cfg(test)]
 mod openapi;
 mod outcome;
 
 pub use error_code::ErrorCode;
+pub use extensible::Extensible;
 pub use outcome::{Done, ErrorBody, ErrorDetails};
 
 /// The OpenAPI 3.1 document of the API, as JSON.

@@ -40,10 +40,10 @@ mod tls;
 mod transport;
 
 pub use backoff::Backoff;
-pub use cluster::digests::{DamagedFrame, DigestRequest, Digests};
+pub use cluster::digests::DigestRequest;
 pub use cluster::health::Health;
-pub use cluster::history_chain::{HistoryHead, HistoryLink, HistoryLinks};
-pub use cluster::servers::{Server, Servers, ServersChanged};
+pub use cluster::history_chain::{HistoryLink, HistoryLinks};
+pub use cluster::servers::{Servers, ServersChanged};
 pub use cluster::snapshot::{SaveFreshness, SaveRequest, SnapshotPieces, StateRestored};
 pub use cluster::status::Status;
 pub use config::{ClientConfig, DEFAULT_ADDRESS, Token};
@@ -73,6 +73,9 @@ pub use streaming::frame_line::FrameLine;
 pub use streaming::stream::{EventStream, StreamEvent};
 pub use streaming::stream_request::{From, StreamRequest};
 pub use tidings_api_types::ErrorCode;
+pub use tidings_api_types::cluster::digests::{DamagedFrame, Digests};
+pub use tidings_api_types::cluster::history_chain::HistoryHead;
+pub use tidings_api_types::cluster::servers::Server;
 pub use tidings_api_types::events::Published;
 pub use tidings_api_types::history::{
     ChangeKind, CountGroup, CountStep, Diff, FieldChange, HistoryPage, HistoryRates, ObjectVersion,

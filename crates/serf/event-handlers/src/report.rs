@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::time::SystemTime;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// Maximum number of failures that are kept for each handler.
 const FAILURES_KEPT: usize = 5;
@@ -22,8 +22,8 @@ pub struct HandlersReport {
 }
 
 /// Report on one handler. Its counters start with the handler.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "PascalCase")]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
 pub struct HandlerReport {
     /// The handler as configured.
     pub handler: String,
@@ -50,10 +50,11 @@ pub struct HandlerReport {
 }
 
 /// A failed run of a script.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Failure {
     /// When the script ended, in milliseconds since 1970.
+    #[serde(default)]
     pub at_ms: u64,
     /// Description of the event.
     pub event: String,
@@ -61,11 +62,12 @@ pub struct Failure {
     #[serde(rename = "Ending")]
     pub outcome: ScriptOutcome,
     /// The end of its output.
+    #[serde(default)]
     pub output: String,
 }
 
 /// How a script ended.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ScriptOutcome {
     /// The script exited with this code.
     Exited(i32),

@@ -5,11 +5,13 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::Args;
+use serde::Deserialize as _;
 use serde_json::{Value, json};
 use tidings_client::{Client, Health, Server};
+use tidings_event_handlers::{HandlerReport, ScriptOutcome};
 
 use crate::terminal::output::{
-    self, Format, OutputArgs, Style, TerminalStyle, format_bytes, format_number,
+    self, Format, OutputArgs, Style, TerminalStyle, format_bytes, format_number, pluralize,
 };
 use crate::terminal::printable::printable;
 
@@ -75,28 +77,30 @@ fn render(status: &Value, health: &Health, address: &str, terminal: TerminalStyl
             // The first line shows this, from a newer response.
             _ if matches!(name.as_str(), "Ready" | "NotReady") => {}
             Value::Array(_) if name == "Servers" => {
-                if let Ok(servers) = serde_json::from_value::<Vec<Server>>(value.clone()) {
+                if let Ok(servers) = Vec::<Server>::deserialize(value) {
                     servers_table = crate::agents::server::render(&servers, terminal);
                 }
             }
             Value::Object(parts) => {
-                let mut facts = Vec::new();
-                let mut value = value.clone();
-                if let Some(Value::Array(all)) = parts.get("Handlers") {
+                let mut parts = parts.clone();
+                // Handlers that this version cannot parse are shown like any other field.
+                if let Some(Ok(all)) = parts.get("Handlers").map(Vec::<HandlerReport>::deserialize)
+                {
                     handlers = all.iter().map(format_handler).collect();
-                    value["Handlers"] = Value::Null;
+                    parts.remove("Handlers");
                 }
-                flatten("", &value, &mut facts);
+                let mut facts = Vec::new();
+                flatten("", &Value::Object(parts), &mut facts);
                 sections.push((label(name), facts));
             }
             // Named objects, such as the clusters that the agent follows: one section each.
             Value::Array(all) if all.iter().any(Value::is_object) => {
                 for one in all {
-                    let object_name = one["Name"].as_str().unwrap_or_default();
-                    let title = format!("{} {}", label(name), printable(object_name));
-                    let mut facts = Vec::new();
                     let mut one = one.clone();
-                    one["Name"] = Value::Null;
+                    let object_name = one.get_mut("Name").map(Value::take).unwrap_or_default();
+                    let object_name = printable(object_name.as_str().unwrap_or_default());
+                    let title = format!("{} {object_name}", label(name));
+                    let mut facts = Vec::new();
                     flatten("", &one, &mut facts);
                     sections.push((title.trim_end().to_owned(), facts));
                 }
@@ -128,42 +132,30 @@ fn render(status: &Value, health: &Health, address: &str, terminal: TerminalStyl
 }
 
 /// An event handler: how often it ran and failed, and its last failure.
-fn format_handler(handler: &Value) -> String {
-    let count = |name: &str| handler[name].as_u64().unwrap_or(0);
-    let name = handler["Handler"].as_str().unwrap_or("?");
-    let runs = match count("Runs") {
-        1 => "1 run".to_owned(),
-        runs => format!("{} runs", format_number(runs)),
-    };
-    let mut line = format!("  {name}: {runs}");
-    for (field, description) in [
-        ("Failed", "failed"),
-        ("TimedOut", "timed out"),
-        ("Dropped", "events dropped"),
-        ("Running", "running"),
-        ("Waiting", "events waiting"),
+fn format_handler(handler: &HandlerReport) -> String {
+    let runs = pluralize(handler.runs, "run", "runs");
+    let mut line = format!("  {}: {runs}", handler.handler);
+    for (count, description) in [
+        (handler.failed, "failed"),
+        (handler.timed_out, "timed out"),
+        (handler.dropped, "events dropped"),
+        (handler.running as u64, "running"),
+        (handler.waiting as u64, "events waiting"),
     ] {
-        if count(field) > 0 {
-            let _ = write!(line, ", {} {description}", format_number(count(field)));
+        if count > 0 {
+            let _ = write!(line, ", {} {description}", format_number(count));
         }
     }
-    if let Some(failure) = handler["Failures"].as_array().and_then(|all| all.last()) {
-        let event = failure["Event"].as_str().unwrap_or_default();
-        let ending = match &failure["Ending"] {
-            Value::String(ending) => label(ending),
-            Value::Object(ending) => ending
-                .iter()
-                .map(|(name, value)| match value.as_str() {
-                    Some(reason) => format!("{}: {reason}", label(name)),
-                    None => format!("{} {value}", label(name)),
-                })
-                .collect(),
-            other => other.to_string(),
+    if let Some(failure) = handler.failures.back() {
+        let ending = match &failure.outcome {
+            ScriptOutcome::Exited(code) => format!("exited {code}"),
+            ScriptOutcome::Killed(signal) => format!("killed {signal}"),
+            ScriptOutcome::TimedOut => "timed out".to_owned(),
+            ScriptOutcome::OutputLimitExceeded => "flooded".to_owned(),
+            ScriptOutcome::NotStarted(reason) => format!("not started: {reason}"),
         };
-        let output = failure["Output"].as_str().unwrap_or_default();
-        let output = output.lines().last().unwrap_or_default();
-        let _ = write!(line, "; last failure on {event}: {ending}");
-        if !output.is_empty() {
+        let _ = write!(line, "; last failure on {}: {ending}", failure.event);
+        if let Some(output) = failure.output.lines().last().filter(|it| !it.is_empty()) {
             let _ = write!(line, ": {output}");
         }
     }
@@ -289,20 +281,31 @@ mod tests {
     }
 
     #[test]
+    fn indexes_of_the_history_have_a_section() {
+        let status =
+            json!({ "HistoryIndex": { "Bytes": 2048, "UnindexedBytes": 337, "Failure": null } });
+        let health = Health { not_ready: None };
+        assert_eq!(
+            render(&status, &health, "h", TerminalStyle::PLAIN),
+            "h is ready\nhistory index\n  bytes            2.0 KiB\n  unindexed bytes  337 B\n"
+        );
+    }
+
+    #[test]
     fn hanging_and_failing_handlers_are_reported() {
         let handler = serde_json::json!({
             "Handler": "user:deploy=./deploy.sh", "Runs": 1, "Running": 1, "Waiting": 7, "Failed": 1,
             "Failures": [{"Event": "user-event: deploy", "Ending": {"Exited": 3}, "Output": ""}],
         });
         assert_eq!(
-            format_handler(&handler),
+            format_handler(&serde_json::from_value(handler).unwrap()),
             "  user:deploy=./deploy.sh: 1 run, 1 failed, 1 running, 7 events waiting; last failure on user-event: deploy: exited 3\n"
         );
         let handler = serde_json::json!({
             "Handler": "x", "Failures": [{"Event": "e", "Ending": {"NotStarted": "no memory"}}],
         });
         assert_eq!(
-            format_handler(&handler),
+            format_handler(&serde_json::from_value(handler).unwrap()),
             "  x: 0 runs; last failure on e: not started: no memory\n"
         );
     }

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::Args;
-use serde_json::Value;
+use tidings_api_types::reporters::Reporters;
 use tidings_client::Client;
 use tidings_event::Index;
 
@@ -22,18 +22,21 @@ pub struct ReportersArgs {
 }
 
 pub async fn run(args: ReportersArgs, client: Client) -> anyhow::Result<ExitCode> {
-    let reporters = client.reporters(Index(args.index)).await;
+    let reporters = client.list_reporters(Index(args.index)).await;
     let reporters =
         reporters.with_context(|| format!("cannot list the reporters of event {}", args.index))?;
     output::print_response(&reporters, args.output, |reporters, _| render(reporters))?;
     Ok(ExitCode::SUCCESS)
 }
 
-fn render(response: &Value) -> String {
-    let text = |value: &Value| printable(value.as_str().unwrap_or("?")).into_owned();
-    let reporters = response["Reporters"].as_array().into_iter().flatten();
-    let rows: Vec<Vec<String>> = reporters
-        .map(|report| vec![text(&report["Node"]), text(&report["Time"])])
+fn render(response: &Reporters) -> String {
+    let rows: Vec<Vec<String>> = (response.reporters.iter())
+        .map(|report| {
+            vec![
+                printable(&report.node).into_owned(),
+                report.time.to_string(),
+            ]
+        })
         .collect();
     table(&["NODE", "REPORTED AT"], &rows)
 }
@@ -51,7 +54,7 @@ mod tests {
             { "Node": "n2\u{1b}", "Time": "2026-12-18T07:00:01.000000Z" },
         ] });
         assert_eq!(
-            render(&response),
+            render(&serde_json::from_value(response).unwrap()),
             "NODE      REPORTED AT\n\
              n1        2026-12-18T07:00:00.000000Z\n\
              n2\\u{1b}  2026-12-18T07:00:01.000000Z\n"

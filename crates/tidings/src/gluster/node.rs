@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use futures_util::future::join_all;
 use serde_json::Value;
+use tidings_api_types::webhooks::WebhookChange;
 use tidings_client::{Client, ClientError, Server, Status};
 
 use crate::gluster::report::NodeStatus;
@@ -116,18 +117,14 @@ impl Node {
     }
 
     /// Sends a test event from the node to a webhook, with its current settings or as changed by `change`.
-    pub async fn check_webhook(&self, name: &str, change: Option<&Value>) -> NodeStatus {
+    pub async fn check_webhook(&self, name: &str, change: Option<&WebhookChange>) -> NodeStatus {
         let client = match self.request(Client::status).await {
             Ok((client, _)) => client,
             Err(row) => return row,
         };
-        let tested = match change {
-            Some(change) => client.try_webhook(name, change).await,
-            None => client.test_webhook(name).await,
-        };
-        let problem = match tested {
-            Ok(tested) if tested["Ok"] == true => None,
-            Ok(tested) => Some(tested["Error"].as_str().unwrap_or("N/A").to_owned()),
+        let problem = match client.check_webhook(name, change, false).await {
+            Ok(tested) if tested.ok => None,
+            Ok(tested) => Some(tested.error.as_deref().unwrap_or("N/A").to_owned()),
             Err(error) => Some(error.last_try().to_string()),
         };
         NodeStatus::up(&self.name, problem)

@@ -5,8 +5,8 @@ use std::process::ExitCode;
 use anyhow::{Context as _, anyhow};
 use clap::{Args, Subcommand};
 use futures_util::future::join_all;
-use serde_json::{Map, Value, json};
 use tidings_api_types::ErrorCode;
+use tidings_api_types::webhooks::{Format, Secret, WebhookChange};
 use tidings_client::Client;
 use tidings_delivery::Webhook;
 
@@ -20,10 +20,6 @@ use crate::terminal::output;
 
 /// How many names to try for a new webhook.
 const NAMES_MAX: u32 = 10;
-
-/// Fields of the API for the credentials that a webhook receives.
-const BEARER_TOKEN: &str = "BearerToken";
-const SECRET: &str = "Secret";
 
 /// The verbs, under the names of `gluster-eventsapi`.
 #[derive(Debug, Subcommand)]
@@ -216,15 +212,14 @@ impl GlusterVerb {
                 let name = find_webhook(client, url)
                     .await?
                     .ok_or(Failure::UnknownWebhook)?;
-                let change = Value::Object(args.change());
-                let changed = client.put_webhook(&name, &change, false).await;
+                let changed = client.set_webhook(&name, &args.change(), false).await;
                 changed.with_context(|| format!("cannot change {url}"))?;
             }
             Self::WebhookDel(UrlArgs { url, .. }) => {
                 let name = find_webhook(client, &url)
                     .await?
                     .ok_or(Failure::UnknownWebhook)?;
-                let removed = client.remove_webhook(&name).await;
+                let removed = client.delete_webhook(&name).await;
                 removed.with_context(|| format!("cannot remove {url}"))?;
             }
             Self::WebhookTest(args) => return test_webhook(client, &args).await,
@@ -243,28 +238,38 @@ impl GlusterVerb {
 
 impl WebhookArgs {
     /// The given credentials. An empty one counts as not given, so that it stays unchanged.
-    fn change(&self) -> Map<String, Value> {
-        let given = [(BEARER_TOKEN, &self.bearer_token), (SECRET, &self.secret)];
-        let given = given.into_iter().filter_map(|(name, value)| {
-            let value = value.as_ref().filter(|value| !value.is_empty())?;
-            Some((name.to_owned(), json!(value)))
-        });
-        given.collect()
+    fn change(&self) -> WebhookChange {
+        let given = |text: &Option<String>| {
+            let text = text.as_deref().filter(|text| !text.is_empty());
+            text.map(|text| Some(Secret::new(text)))
+        };
+        WebhookChange {
+            bearer_token: given(&self.bearer_token),
+            secret: given(&self.secret),
+            ..WebhookChange::default()
+        }
+    }
+
+    /// The settings of a new webhook that receives GlusterFS's events.
+    fn new_webhook(&self) -> WebhookChange {
+        WebhookChange {
+            url: Some(self.webhook.url.clone()),
+            format: Some(Format::Gluster),
+            ..self.change()
+        }
     }
 }
 
 async fn add_webhook(client: &Client, args: &WebhookArgs) -> Result<(), Failure> {
     let url = &args.webhook.url;
-    let mut change = args.change();
-    change.extend(gluster_webhook(url));
-    let change = Value::Object(change);
+    let change = args.new_webhook();
     let first_name = Webhook::name_of_url(url);
     let mut name = first_name.clone();
     for number in 2..2 + NAMES_MAX {
         if find_webhook(client, url).await?.is_some() {
             return Err(Failure::WebhookExists);
         }
-        match client.put_webhook(&name, &change, true).await {
+        match client.set_webhook(&name, &change, true).await {
             // Another webhook has this name, for example the same URL with https.
             Err(error) if error.error_code() == Some(ErrorCode::WebhookExists) => {
                 name = format!("{first_name}-{number}");
@@ -280,21 +285,16 @@ async fn add_webhook(client: &Client, args: &WebhookArgs) -> Result<(), Failure>
 
 async fn test_webhook(client: &Client, args: &WebhookArgs) -> Result<CheckResult, Failure> {
     let url = &args.webhook.url;
-    let mut change = args.change();
-    let name = match find_webhook(client, url).await? {
-        Some(name) => name,
-        None => {
-            change.extend(gluster_webhook(url));
-            Webhook::name_of_url(url)
-        }
+    let (name, change) = match find_webhook(client, url).await? {
+        Some(name) => (name, args.change()),
+        None => (Webhook::name_of_url(url), args.new_webhook()),
     };
     // As in GlusterFS, given credentials replace all of an existing webhook; without any, it is tested unchanged.
-    if !change.is_empty() {
-        for credential in [BEARER_TOKEN, SECRET] {
-            change.entry(credential).or_insert(Value::Null);
-        }
-    }
-    let change = (!change.is_empty()).then_some(Value::Object(change));
+    let change = (change != WebhookChange::default()).then(|| WebhookChange {
+        bearer_token: change.bearer_token.or(Some(None)),
+        secret: change.secret.or(Some(None)),
+        ..change
+    });
     let nodes = Node::servers(client).await?;
     let tests = nodes
         .iter()
@@ -302,28 +302,23 @@ async fn test_webhook(client: &Client, args: &WebhookArgs) -> Result<CheckResult
     Ok(CheckResult::new(Check::Webhook, join_all(tests).await))
 }
 
-/// The fields of a webhook that receives GlusterFS's events.
-fn gluster_webhook(url: &str) -> Map<String, Value> {
-    let fields = [("Url", url), ("Format", "gluster")];
-    let fields = fields.map(|(name, value)| (name.to_owned(), json!(value)));
-    fields.into_iter().collect()
-}
-
 /// The name of the webhook with this URL.
 async fn find_webhook(client: &Client, url: &str) -> anyhow::Result<Option<String>> {
-    match client.webhook(url).await {
-        Ok(webhook) => Ok(webhook["Name"].as_str().map(str::to_owned)),
+    match client.get_webhook(url).await {
+        Ok(webhook) => Ok(Some(webhook.into_inner().summary.name)),
         Err(error) if error.error_code() == Some(ErrorCode::NoWebhook) => Ok(None),
         Err(error) => Err(error).with_context(|| format!("cannot look up the webhook of {url}")),
     }
 }
 
 async fn status(client: &Client) -> Result<CheckResult, Failure> {
-    let webhooks = client.webhooks().await;
+    let webhooks = client.list_webhooks().await;
     let webhooks = webhooks.context("cannot list the webhooks")?;
-    let webhooks = webhooks["Webhooks"].as_array().into_iter().flatten();
-    let urls = webhooks.filter_map(|webhook| webhook["Url"].as_str());
-    let urls = urls.map(str::to_owned).collect();
+    let urls = webhooks
+        .webhooks
+        .iter()
+        .map(|it| it.summary.url.clone())
+        .collect();
     let nodes = Node::all(client).await?;
     let rows = join_all(nodes.iter().map(Node::check_events)).await;
     Ok(CheckResult {

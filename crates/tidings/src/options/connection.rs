@@ -125,19 +125,18 @@ impl Connection {
         let client = self.client()?;
         let is_selected = !self.addr.is_empty()
             || std::env::var_os("TIDINGS_ADDR").is_some_and(|addresses| !addresses.is_empty());
-        let status = match client.status().await {
+        let status = match client.get_status().await {
             Err(_) if !is_selected => return Ok(None),
             status => status.context("cannot ask the agent for the address of its Serf RPC")?,
         };
-        if status.get("/Role").is_none() {
+        if status.role.is_none() {
             return Err(UsageError::new(
                 "this token may not see the address of the agent's Serf RPC, which this command uses: name it with \
                  --rpc-addr HOST:PORT, or add the right agents = \"read\" to a policy of the token",
             )
             .into());
         }
-        let rpc = status.get("/Pool/Rpc").and_then(|address| address.as_str());
-        match reachable_rpc_address(rpc, &client.address()) {
+        match reachable_rpc_address(status.serf_rpc_address(), &client.address()) {
             Err(_) if !is_selected => Ok(None),
             address => Ok(Some(address?)),
         }

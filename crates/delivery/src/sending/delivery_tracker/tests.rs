@@ -1,5 +1,5 @@
 use super::*;
-use crate::records::progress::WebhookState;
+use tidings_api_types::webhooks::WebhookState;
 
 const DAY: i64 = 86_400;
 

@@ -4,6 +4,7 @@ use serde_json::json;
 use tidings_event::Index;
 
 use super::*;
+use crate::ApplyChange as _;
 use crate::event_position::EventPosition;
 use crate::formats::EncodedEvent;
 use crate::send_report::SendOutcome;

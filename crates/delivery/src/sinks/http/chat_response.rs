@@ -1,11 +1,12 @@
 //! Chat services reject messages with status 200 and an error in the body.
 
 use serde_json::Value;
+use tidings_api_types::webhooks::Format;
 
 use super::excerpt::RequestSecrets;
 use crate::formats::is_slack_url;
 use crate::send_report::SendOutcome;
-use crate::webhook::{Format, Webhook};
+use crate::webhook::Webhook;
 
 /// Errors of Slack's `chat.postMessage` that one message causes. The others concern the token, the channel or the service.
 const MESSAGE_ERRORS: [&str; 7] = [

@@ -1,8 +1,7 @@
 //! The parts of a response that are logged.
 
 use http::{HeaderMap, HeaderValue};
-
-use crate::send_report::ReceiverResponse;
+use tidings_api_types::webhooks::ReceiverResponse;
 
 /// Longest logged start of a body, and longest logged target of a redirect, in bytes.
 const EXCERPT_BYTES_MAX: usize = 500;

@@ -10,6 +10,7 @@ mod target;
 
 use std::fmt::Write as _;
 use std::time::{Duration, SystemTime};
+use tidings_api_types::webhooks::{Format, Secret};
 use tidings_error_chain::error_chain;
 use tidings_event::Timestamp;
 
@@ -22,11 +23,12 @@ use tidings_otlp::ExportResult;
 use tidings_retry_after::retry_after;
 use tokio::time::timeout;
 
+use crate::formats;
 use crate::outgoing_event::OutgoingEvent;
 use crate::send_report::{SendOutcome, SendReport};
 use crate::sinks::http::signing::SigningKeys;
 use crate::sinks::sink::{SendFuture, Sink};
-use crate::webhook::{Format, Secret, Webhook};
+use crate::webhook::Webhook;
 
 use connection::{Connection, RESPONSE_BYTES_MAX};
 use connection_limit::ConnectionSlot;
@@ -83,7 +85,7 @@ impl HttpSink {
     /// The webhook is invalid. The error is a sentence without a period.
     pub fn new(dialer: Dialer, webhook: &Webhook) -> Result<HttpSink, String> {
         let uri = target::uri_of(webhook)?;
-        let encoder = webhook.format.encoder(webhook)?;
+        let encoder = formats::encoder(webhook)?;
         let batch = webhook.pace.batch;
         let content_type = encoder.content_type(batch > 1);
         let content_type = content_type.ok_or("its format does not support batches")?;

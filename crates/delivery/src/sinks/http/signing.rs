@@ -3,10 +3,11 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ring::hmac;
+use tidings_api_types::webhooks::Secret;
 use tidings_event::Timestamp;
 
 use crate::signing_secret::{SECRET_PREFIX, decode_key};
-use crate::webhook::{Secret, Webhook};
+use crate::webhook::Webhook;
 
 /// The keys that sign the requests to one webhook.
 pub(crate) struct SigningKeys {

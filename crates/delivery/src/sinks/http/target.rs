@@ -1,8 +1,10 @@
 use http::Uri;
+use tidings_api_types::webhooks::Format;
 
+use crate::formats;
 use crate::network::network_url::parse_network_url;
 use crate::sinks::tls;
-use crate::webhook::{Format, Webhook, WebhookError};
+use crate::webhook::{Webhook, WebhookError};
 
 /// Checks the URL, the format and the certificates.
 ///
@@ -11,7 +13,7 @@ use crate::webhook::{Format, Webhook, WebhookError};
 pub(crate) fn check(webhook: &Webhook) -> Result<(), WebhookError> {
     let uri = request_uri(&webhook.url);
     uri.map_err(|reason| WebhookError::Url { reason })?;
-    let encoder = webhook.format.encoder(webhook);
+    let encoder = formats::encoder(webhook);
     let encoder = encoder.map_err(WebhookError::Options)?;
     if webhook.pace.batch > 1 && encoder.content_type(true).is_none() {
         let sentence = "this format does not support batches: leave Batch at 1";

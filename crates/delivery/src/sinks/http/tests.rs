@@ -17,6 +17,7 @@ use tokio_rustls::rustls;
 use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 
 use super::*;
+use crate::ApplyChange as _;
 use crate::network::allowed_networks::AllowedNetworks;
 use crate::network::outgoing_proxy::OutgoingProxy;
 use crate::sinks::Sinks;

@@ -14,6 +14,7 @@ use rskafka::protocol::record::{Record, RecordHeader};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::event_position::EventPosition;
+use crate::formats;
 use crate::network::allowed_networks::AllowedNetworks;
 use crate::outgoing_event::OutgoingEvent;
 use crate::send_report::{SendOutcome, SendReport};
@@ -61,7 +62,7 @@ impl KafkaSink {
         networks: &AllowedNetworks,
         tls: SinkTls,
     ) -> Result<KafkaSink, String> {
-        let encoder = webhook.format.encoder(webhook)?;
+        let encoder = formats::encoder(webhook)?;
         let target = Target::of(webhook)?;
         Ok(KafkaSink {
             partitioner: target.partitioner,

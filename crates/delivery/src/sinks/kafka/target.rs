@@ -1,9 +1,10 @@
 use rskafka::client::{Credentials, SaslConfig};
+use tidings_api_types::webhooks::Secret;
 
 use super::partition::Partitioner;
 use crate::network::network_url::parse_network_url;
 use crate::sinks::tls;
-use crate::webhook::{Secret, Webhook, WebhookError};
+use crate::webhook::{Webhook, WebhookError};
 
 const USER: &str = "user";
 const SASL: &str = "sasl";

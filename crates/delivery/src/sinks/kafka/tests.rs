@@ -1,6 +1,7 @@
 use serde_json::{Value, json};
 
 use super::*;
+use crate::ApplyChange as _;
 
 fn target(change: Value) -> Result<Target, String> {
     let change: crate::WebhookChange = serde_json::from_value(change).unwrap();

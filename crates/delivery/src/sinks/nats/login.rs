@@ -1,6 +1,7 @@
 use async_nats::ConnectOptions;
+use tidings_api_types::webhooks::Secret;
 
-use crate::webhook::{Secret, Webhook};
+use crate::webhook::Webhook;
 
 /// Name of the option with the user name. The webhook's secret is the password.
 pub(super) const USER: &str = "user";

@@ -22,6 +22,7 @@ use async_nats::jetstream::{self, ErrorCode};
 use tokio::select;
 use tokio::time::timeout;
 
+use crate::formats;
 use crate::network::allowed_networks::AllowedNetworks;
 use crate::outgoing_event::OutgoingEvent;
 use crate::send_report::{SendOutcome, SendReport};
@@ -61,7 +62,7 @@ impl NatsSink {
         networks: &AllowedNetworks,
         tls: SinkTls,
     ) -> Result<NatsSink, String> {
-        let encoder = webhook.format.encoder(webhook)?;
+        let encoder = formats::encoder(webhook)?;
         Ok(NatsSink {
             webhook: webhook.name.clone(),
             target: Target::of(webhook)?,

@@ -2,8 +2,8 @@
 
 use axum::extract::{Path, RawQuery};
 use axum::response::Response;
-use serde_json::{Value, json};
 use tidings_api_types::ErrorCode;
+use tidings_api_types::reporters::{Reporter, Reporters};
 use tidings_event::Index;
 
 use crate::app::ServerApp;
@@ -31,11 +31,12 @@ pub(crate) async fn get(
             ),
         )
     })?;
-    let reporters: Vec<Value> = reports
-        .iter()
-        .map(|report| json!({ "Node": report.node, "Time": report.time }))
-        .collect();
-    Ok(json_response(
-        &json!({ "Index": index, "Reporters": reporters }),
-    ))
+    let reporters = reports.iter().map(|report| Reporter {
+        node: report.node.to_string(),
+        time: report.time,
+    });
+    Ok(json_response(&Reporters {
+        index: Index(index),
+        reporters: reporters.collect(),
+    }))
 }

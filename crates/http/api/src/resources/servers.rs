@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use axum::extract::{Path, RawQuery};
 use axum::response::Response;
-use serde_json::{Value, json};
-use tidings_api_types::ErrorCode;
+use tidings_api_types::cluster::servers::{
+    Addresses, Server, ServerAddress, ServerChangeResult, ServerDetails, ServerList,
+};
+use tidings_api_types::{Done, ErrorCode};
 use tracing::info;
 
 use crate::app::ServerApp;
@@ -21,34 +23,37 @@ const NAME_BYTES_MAX: usize = 256;
 pub(crate) async fn list(app: ServerApp) -> Response {
     let servers = app.timeline.servers().await;
     let leader = servers.iter().find(|server| server.is_leader);
-    let leader = leader.map(|leader| leader.name.clone());
-    json_response(&json!({ "Servers": describe(&servers), "Leader": leader }))
+    json_response(&ServerList {
+        leader: leader.map(|leader| leader.name.clone()),
+        servers: servers.into_iter().map(describe).collect(),
+    })
 }
 
 /// `GET /v1/addresses`: what every client needs to fail over.
 pub(crate) async fn addresses(app: ServerApp) -> Response {
     let servers = app.timeline.status().servers.into_iter();
-    let servers: Value = servers.map(|it| json!({ "Http": it.http })).collect();
-    json_response(&json!({ "Servers": servers }))
+    let servers = servers.map(|it| ServerAddress { http: it.http }).collect();
+    json_response(&Addresses { servers })
 }
 
-/// The servers as JSON. IDs are strings, because many JSON parsers lose precision of 64-bit integers.
-pub(crate) fn describe(servers: &[ServerStatus]) -> Value {
-    let describe = |server: &ServerStatus| {
-        let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-        json!({
-            "Id": server.id.to_string(),
-            "Name": server.name,
-            "Peer": server.peer,
-            "Http": server.http,
-            "Role": server.role,
-            "Leader": server.is_leader,
-            "LastContactMs": server.last_contact.map(millis),
-            "Matched": server.matched,
-            "ClockAheadMs": server.clock_ahead_ms,
-        })
-    };
-    servers.iter().map(describe).collect()
+pub(crate) fn describe(server: ServerStatus) -> ServerDetails {
+    ServerDetails {
+        server: Server {
+            id: server.id.to_string(),
+            name: server.name,
+            peer: server.peer,
+            http: server.http,
+            role: server.role,
+            leader: server.is_leader,
+            last_contact_ms: server.last_contact.map(millis),
+            matched: server.matched,
+        },
+        clock_ahead_ms: server.clock_ahead_ms,
+    }
+}
+
+pub(crate) fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// `POST /v1/servers/{name}/promote`.
@@ -102,6 +107,8 @@ async fn change(app: &ServerApp, change: ServerChange) -> Result<Response, ApiEr
             }
         })?;
     info!(?change, "changed the servers");
-    let leader = app.timeline.status().leader;
-    Ok(json_response(&json!({ "Done": true, "Leader": leader })))
+    Ok(json_response(&ServerChangeResult {
+        done: Done::default(),
+        leader: app.timeline.status().leader,
+    }))
 }

@@ -21,6 +21,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::stream;
 use http::{HeaderValue, header};
 use http_body_util::BodyExt;
+use tidings_api_types::cluster::snapshot::{Restored, Snapshot};
 use tidings_raft::{RestoreScope, SaveHistory, SnapshotFileError};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::task::JoinHandle;
@@ -178,10 +179,33 @@ pub(crate) async fn restore(
         snapshot_error(&error)
     })?;
     info!(index = %restored.index, "restored the state from a snapshot");
-    let mut body = serde_json::to_vec(&restored)
+    let mut body = serde_json::to_vec(&describe(restored))
         .map_err(|error| ApiError::internal(format!("cannot serialize the result: {error}")))?;
     body.push(b'\n');
     Ok(json_text_response(body))
+}
+
+fn describe(restored: tidings_raft::Restored) -> Restored {
+    let file = restored.snapshot;
+    Restored {
+        snapshot: Snapshot {
+            made: file.made,
+            node: file.node,
+            timeline: file.timeline.map(|timeline| timeline.to_string()),
+            entry: file.entry,
+            servers: file.servers,
+            newest: file.newest,
+            oldest: file.oldest,
+            entries: file.entries,
+            state_bytes: file.state_bytes,
+            segments: file.segments,
+            history_bytes: file.history_bytes,
+            file_bytes: file.file_bytes,
+        },
+        written: restored.written,
+        removed: restored.removed,
+        index: restored.index,
+    }
 }
 
 /// Copies the request body to the pipe. If the restore rejects the snapshot, it closes the pipe. Then this discards more

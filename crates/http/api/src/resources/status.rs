@@ -7,6 +7,9 @@ use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
 use tidings_access::{Level, Right};
 use tidings_api_types::ErrorCode;
+use tidings_api_types::status::{
+    AgentStatus, HttpStatus, Live, LogStatus, Ready, StorageStatus, TimelineStatus,
+};
 
 use crate::access::caller::Caller;
 use crate::app::App;
@@ -28,134 +31,124 @@ pub(crate) async fn status(
     caller: Caller,
 ) -> Result<Response, ApiError> {
     if !caller.has_right(Right::Agents, Level::Read) {
-        return Ok(json_response(&describe_briefly(&app)));
+        let not_ready = app.backend.not_ready();
+        return Ok(json_response(&describe_briefly(&app, not_ready.as_deref())));
     }
-    let mut description = match &app.backend {
+    let mut status = match &app.backend {
         Backend::Server(timeline) => describe_server(&app, &**timeline).await?,
         Backend::Relay(upstream) => describe_relay(&app, &**upstream),
     };
-    if !caller.has_right(Right::Servers, Level::Read)
-        && let Some(sections) = description.as_object_mut()
-    {
-        sections.remove("Servers");
-        sections.remove("Settings");
+    if !caller.has_right(Right::Servers, Level::Read) {
+        (status.servers, status.settings) = (None, None);
     }
+    let sections = &mut status.sections;
     if let Some(pool) = &app.pool {
-        description["Pool"] = pool.status_section().await;
+        sections.insert("Pool".to_owned(), pool.status_section().await);
     }
     for source in &app.status_sources {
-        description[source.name()] = source.status_section();
+        sections.insert(source.name().to_owned(), source.status_section());
     }
-    Ok(json_response(&description))
+    Ok(json_response(&status))
 }
 
 /// What every client may know: enough to recognize the version and the timeline.
-fn describe_briefly(app: &App) -> Value {
-    let not_ready = app.backend.not_ready();
-    let timeline = app.backend.timeline_id().map(|id| id.to_string());
-    json!({
-        "Version": app.config.version,
-        "Node": app.config.node_name,
-        "Region": app.config.region,
-        "Ready": not_ready.is_none() && !app.shutdown.has_begun(),
-        "Timeline": { "Id": timeline },
-    })
+fn describe_briefly(app: &App, not_ready: Option<&str>) -> AgentStatus {
+    AgentStatus {
+        version: app.config.version.clone(),
+        node: app.config.node_name.clone(),
+        region: app.config.region.clone(),
+        ready: not_ready.is_none() && !app.shutdown.has_begun(),
+        timeline: TimelineStatus {
+            id: app.backend.timeline_id().map(|id| id.to_string()),
+            ..TimelineStatus::default()
+        },
+        ..AgentStatus::default()
+    }
 }
 
 /// The part that servers and relays have in common.
-fn describe_agent(app: &App, role: &str, not_ready: Option<&str>) -> Value {
+fn describe_agent(app: &App, role: &str, not_ready: Option<&str>) -> AgentStatus {
     let metrics = &app.metrics;
-    json!({
-        "Version": app.config.version,
-        "Node": app.config.node_name,
-        "Region": app.config.region,
-        "UptimeSeconds": app.started.elapsed().as_secs(),
-        "Role": role,
-        "Ready": not_ready.is_none() && !app.shutdown.has_begun(),
-        "NotReady": not_ready,
-        "Http": {
-            "Connections": metrics.connections.get(),
-            "Streams": metrics.streams(),
-            "StreamsLines": metrics.streams_lines.get(),
-            "StreamsSse": metrics.streams_sse.get(),
-            "StreamsWebSocket": metrics.streams_websocket.get(),
-            "BlockingQueries": metrics.blocking_queries.get(),
-        },
-    })
-}
-
-fn describe_relay(app: &App, upstream: &dyn Upstream) -> Value {
-    let not_ready = upstream.not_ready();
-    let mut description = describe_agent(app, RELAY_ROLE, not_ready.as_deref());
-    let id = upstream.timeline_id().map(|id| id.to_string());
-    description["Timeline"] = json!({ "Id": id, "Newest": upstream.newest().get() });
-    for (name, section) in upstream.status_sections() {
-        description[name] = section;
+    AgentStatus {
+        uptime_seconds: Some(app.started.elapsed().as_secs()),
+        role: Some(role.to_owned()),
+        not_ready: Some(not_ready.map(str::to_owned)),
+        http: Some(HttpStatus {
+            connections: metrics.connections.get(),
+            streams: metrics.streams(),
+            streams_lines: metrics.streams_lines.get(),
+            streams_sse: metrics.streams_sse.get(),
+            streams_web_socket: metrics.streams_websocket.get(),
+            blocking_queries: metrics.blocking_queries.get(),
+        }),
+        ..describe_briefly(app, not_ready)
     }
-    description
 }
 
-async fn describe_server(app: &App, server: &dyn Timeline) -> Result<Value, ApiError> {
+fn describe_relay(app: &App, upstream: &dyn Upstream) -> AgentStatus {
+    let mut status = describe_agent(app, RELAY_ROLE, upstream.not_ready().as_deref());
+    status.timeline.newest = Some(upstream.newest());
+    for (name, section) in upstream.status_sections() {
+        status.sections.insert(name.to_owned(), section);
+    }
+    status
+}
+
+async fn describe_server(app: &App, server: &dyn Timeline) -> Result<AgentStatus, ApiError> {
     let view = server.state();
     let webhooks = webhooks::metrics::status_section(Arc::clone(&view)).await?;
     let timeline = server.status();
     let broker = server.broker().stats();
-    let mut description = describe_agent(app, &timeline.role, timeline.not_ready.as_deref());
-    let id = view.timeline.map(|timeline| timeline.to_string());
-    let mut add = |name: &str, section| description[name] = section;
-    let last_contact = timeline.last_contact;
-    let last_contact_ms =
-        last_contact.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
-    add("Term", json!(timeline.term));
-    add("Leader", json!(timeline.leader));
-    add("LastContactMs", json!(last_contact_ms));
-    add("Servers", servers::describe(&timeline.servers));
-    add(
-        "Timeline",
-        json!({
-            "Id": id,
-            "Oldest": timeline.oldest.get(),
-            "Newest": timeline.newest.get(),
-            "StateIndex": view.index.get(),
-            "Entries": view.entries_len(),
-            "StateBytes": view.bytes,
-            "StateBytesMax": timeline.state_bytes_max,
-            "DedupeIds": view.dedupe_ids,
-            "Senders": view.sequenced_publishers,
+    let agent = describe_agent(app, &timeline.role, timeline.not_ready.as_deref());
+    Ok(AgentStatus {
+        term: Some(timeline.term),
+        leader: Some(timeline.leader),
+        last_contact_ms: Some(timeline.last_contact.map(servers::millis)),
+        servers: Some(
+            timeline
+                .servers
+                .into_iter()
+                .map(servers::describe)
+                .collect(),
+        ),
+        timeline: TimelineStatus {
+            id: view.timeline.map(|timeline| timeline.to_string()),
+            oldest: Some(timeline.oldest),
+            newest: Some(timeline.newest),
+            state_index: Some(view.index),
+            entries: Some(view.entries_len() as u64),
+            state_bytes: Some(view.bytes),
+            state_bytes_max: Some(timeline.state_bytes_max),
+            dedupe_ids: Some(view.dedupe_ids as u64),
+            senders: Some(view.sequenced_publishers as u64),
+        },
+        log: Some(LogStatus {
+            first: timeline.log_first,
+            last: timeline.log_last,
+            committed: timeline.log_committed,
+            applied: timeline.log_applied,
+            snapshot: timeline.snapshot,
+            queued_groups: timeline.queued_groups,
+            queued_bytes: timeline.queued_bytes,
         }),
-    );
-    add(
-        "Log",
-        json!({
-            "First": timeline.log_first,
-            "Last": timeline.log_last,
-            "Committed": timeline.log_committed,
-            "Applied": timeline.log_applied,
-            "Snapshot": timeline.snapshot,
-            "QueuedGroups": timeline.queued_groups,
-            "QueuedBytes": timeline.queued_bytes,
+        storage: Some(StorageStatus {
+            segments: timeline.segments,
+            history_bytes: timeline.history_bytes,
+            disk_free_bytes: timeline.disk_free_bytes,
+            ring_bytes: broker.ring_bytes,
+            ring_oldest: broker.ring_oldest,
+            history_reads: broker.history_reads,
+            readers_hold_bytes: broker.history_buffer_bytes,
         }),
-    );
-    add(
-        "Storage",
-        json!({
-            "Segments": timeline.segments,
-            "HistoryBytes": timeline.history_bytes,
-            "DiskFreeBytes": timeline.disk_free_bytes,
-            "RingBytes": broker.ring_bytes,
-            "RingOldest": broker.ring_oldest.get(),
-            "HistoryReads": broker.history_reads,
-            "ReadersHoldBytes": broker.history_buffer_bytes,
-        }),
-    );
-    add("Webhooks", webhooks);
-    add("Settings", json!(*view.settings));
-    Ok(description)
+        webhooks: Some(webhooks),
+        settings: Some(json!(*view.settings)),
+        ..agent
+    })
 }
 
 /// `GET /v1/health/live`: succeeds while the process responds.
 pub(crate) async fn live() -> Response {
-    json_response(&json!({ "Live": true }))
+    json_response(&Live { live: true })
 }
 
 /// `GET /v1/health/ready`: succeeds while the agent can accept and serve events.
@@ -164,7 +157,7 @@ pub(crate) async fn ready(State(app): State<Arc<App>>) -> Response {
         return ApiError::stopping().into_response();
     }
     match app.backend.not_ready() {
-        None => json_response(&json!({ "Ready": true })),
+        None => json_response(&Ready { ready: true }),
         Some(reason) => ApiError::unavailable(ErrorCode::NotReady, reason).into_response(),
     }
 }

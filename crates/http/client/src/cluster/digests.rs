@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use reqwest::Method;
-use serde::Deserialize;
+use tidings_api_types::cluster::digests::Digests;
 use tidings_event::Index;
 
 use crate::error::ClientError;
@@ -23,29 +23,6 @@ pub struct DigestRequest {
     pub step: u64,
     /// Whether the server reads and verifies the lines. Otherwise it uses the checksums stored with them.
     pub reads_lines: bool,
-}
-
-/// Digests of a server's history.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct Digests {
-    /// The last digested frame. Lower than `from` if the server has none of them.
-    pub to: Index,
-    /// One for each `step` frames, starting at `from`. The last one may cover fewer.
-    pub digests: Vec<String>,
-    /// Damaged frames. Always empty unless the server read the lines.
-    #[serde(default)]
-    pub damaged: Vec<DamagedFrame>,
-}
-
-/// A damaged frame.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct DamagedFrame {
-    /// Its index.
-    pub index: Index,
-    /// File and kind of the damage.
-    pub message: String,
 }
 
 impl Client {

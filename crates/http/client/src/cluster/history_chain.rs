@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use reqwest::Method;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
+use tidings_api_types::cluster::history_chain::HistoryHead;
 use tidings_event::Index;
 
 use crate::error::ClientError;
@@ -11,22 +12,6 @@ use crate::transport::client::{Client, ServerClient};
 
 /// Additional timeout: the leader may have to read a segment first.
 const SEALING_EXTRA: Duration = Duration::from_secs(60);
-
-/// The head of the chain: proves later what the history up to `index` was.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct HistoryHead {
-    /// The ID of the timeline.
-    pub timeline: Option<String>,
-    /// The first frame that the chain covers.
-    pub first: Index,
-    /// The last frame that it covers.
-    pub index: Index,
-    /// The digest, as 64 hexadecimal digits.
-    pub chain: String,
-    /// When the leader computed it (RFC 3339).
-    pub time: String,
-}
 
 /// A part of the chain.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]

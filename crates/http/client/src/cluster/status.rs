@@ -1,9 +1,12 @@
 //! Status of an agent.
 
 use reqwest::Method;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
+use tidings_api_types::status::AgentStatus;
 
 use crate::error::ClientError;
+use crate::received::Received;
 use crate::transport::client::{Client, ServerClient};
 
 /// The response of `/v1/status`. It is not parsed further, since later versions may add fields.
@@ -27,11 +30,23 @@ impl Client {
     ///
     /// # Errors
     /// The agent does not respond, or rejects the request.
+    pub async fn get_status(&self) -> Result<Received<AgentStatus>, ClientError> {
+        self.status_as().await
+    }
+
+    /// Like [`get_status`](Client::get_status), as JSON.
+    ///
+    /// # Errors
+    /// The agent does not respond, or rejects the request.
     pub async fn status(&self) -> Result<Status, ClientError> {
+        self.status_as().await.map(Status)
+    }
+
+    async fn status_as<T: DeserializeOwned>(&self) -> Result<T, ClientError> {
         let ask = |server: ServerClient| async move {
             let url = server.url(&["v1", "status"], &[]);
             server.exchange_json(server.request(Method::GET, url)).await
         };
-        self.try_servers(ask).await.map(Status)
+        self.try_servers(ask).await
     }
 }

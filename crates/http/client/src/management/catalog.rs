@@ -1,6 +1,5 @@
 use reqwest::Method;
 use serde_json::Value;
-use tidings_event::Index;
 
 use crate::error::ClientError;
 use crate::transport::client::Client;
@@ -47,14 +46,5 @@ impl Client {
     pub async fn remove_type(&self, topic: &str, event_type: &str) -> Result<Value, ClientError> {
         let path = ["v1", "catalog", topic, event_type];
         self.request_json(Method::DELETE, &path, &[], None).await
-    }
-
-    /// Lists the nodes that reported the event at an index.
-    ///
-    /// # Errors
-    /// [`ClientError::Refused`] with the code `no_reporters`: no reports of this event are known.
-    pub async fn reporters(&self, index: Index) -> Result<Value, ClientError> {
-        let path = ["v1", "events", &index.to_string(), "reporters"];
-        self.request_json(Method::GET, &path, &[], None).await
     }
 }

@@ -1,24 +1,30 @@
+//! Webhooks, their attempts and dead letters.
+
 use reqwest::Method;
-use serde_json::Value;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use tidings_api_types::Done;
+use tidings_api_types::deliveries::Deliveries;
+use tidings_api_types::webhooks::{
+    Attempt, Attempts, DeadLetters, Settled, WebhookChange, WebhookDetails, WebhookTested, Webhooks,
+};
 
 use crate::error::ClientError;
+use crate::received::Received;
 use crate::transport::client::Client;
 
-/// Webhooks. The agent's `/v1/openapi.json` describes the JSON.
+type Response<T> = Result<Received<T>, ClientError>;
+
+/// Webhooks. A `name` can also be the URL of a webhook. If the webhook must exist and does not, the error is
+/// [`ClientError::Refused`] with the code `no_webhook`.
 impl Client {
     /// Lists all webhooks with their delivery progress.
-    ///
-    /// # Errors
-    /// The agent does not respond, or rejects the request.
-    pub async fn webhooks(&self) -> Result<Value, ClientError> {
+    pub async fn list_webhooks(&self) -> Response<Webhooks> {
         self.item_list(&["v1", "webhooks"], &[], "Webhooks").await
     }
 
-    /// Returns a webhook by its name or URL.
-    ///
-    /// # Errors
-    /// [`ClientError::Refused`] with the code `no_webhook`: it does not exist.
-    pub async fn webhook(&self, name: &str) -> Result<Value, ClientError> {
+    /// Returns a webhook.
+    pub async fn get_webhook(&self, name: &str) -> Response<WebhookDetails> {
         self.request_json(Method::GET, &["v1", "webhooks", name], &[], None)
             .await
     }
@@ -27,72 +33,55 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the code `webhook_exists`: `new` is true, and the webhook exists.
-    pub async fn put_webhook(
+    pub async fn set_webhook(
         &self,
         name: &str,
-        change: &Value,
+        change: &WebhookChange,
         new: bool,
-    ) -> Result<Value, ClientError> {
-        let query = [("new", "true")];
-        let query = if new { &query[..] } else { &[] };
-        let path = ["v1", "webhooks", name];
-        self.request_json(Method::PUT, &path, query, Some(change))
-            .await
+    ) -> Response<WebhookDetails> {
+        self.send_webhook_change(name, &json!(change), new).await
     }
 
     /// Removes a webhook.
-    ///
-    /// # Errors
-    /// As [`webhook`](Client::webhook).
-    pub async fn remove_webhook(&self, name: &str) -> Result<Value, ClientError> {
+    pub async fn delete_webhook(&self, name: &str) -> Response<Done> {
         self.request_json(Method::DELETE, &["v1", "webhooks", name], &[], None)
             .await
     }
 
-    /// Sends a test event to a webhook, and returns the result.
-    ///
-    /// # Errors
-    /// As [`webhook`](Client::webhook).
-    pub async fn test_webhook(&self, name: &str) -> Result<Value, ClientError> {
+    /// Sends a test event to a webhook, from one server or from all. With a `change`, it tests the webhook as it would
+    /// be after that change, without applying it, and the webhook need not exist.
+    pub async fn check_webhook(
+        &self,
+        name: &str,
+        change: Option<&WebhookChange>,
+        everywhere: bool,
+    ) -> Response<WebhookTested> {
         let path = ["v1", "webhooks", name, "test"];
-        self.request_json(Method::POST, &path, &[], None).await
-    }
-
-    /// Makes every server send a test event to a webhook, and returns all results.
-    ///
-    /// # Errors
-    /// As [`webhook`](Client::webhook).
-    pub async fn test_webhook_everywhere(&self, name: &str) -> Result<Value, ClientError> {
-        let path = ["v1", "webhooks", name, "test"];
-        let query = [("everywhere", "true")];
-        self.request_json(Method::POST, &path, &query, None).await
+        let query = everywhere.then_some(("everywhere", "true"));
+        let change = change.map(|change| json!(change));
+        self.request_json(Method::POST, &path, query.as_slice(), change.as_ref())
+            .await
     }
 
     /// Returns the delivery status of each webhook.
-    ///
-    /// # Errors
-    /// As [`webhooks`](Client::webhooks).
-    pub async fn deliveries(&self) -> Result<Value, ClientError> {
+    pub async fn list_deliveries(&self) -> Response<Deliveries> {
         self.item_list(&["v1", "deliveries"], &[], "Deliveries")
             .await
     }
 
     /// Lists the last attempts to send events to a webhook, the newest first. With `failed`, only those that failed.
-    ///
-    /// # Errors
-    /// As [`webhook`](Client::webhook).
-    pub async fn attempts(&self, name: &str, failed: bool) -> Result<Value, ClientError> {
+    pub async fn list_attempts(&self, name: &str, failed: bool) -> Response<Attempts> {
         let path = ["v1", "webhooks", name, "attempts"];
-        let query = [("failed", "true")];
-        let query = if failed { &query[..] } else { &[] };
-        self.request_json(Method::GET, &path, query, None).await
+        let query = failed.then_some(("failed", "true"));
+        self.request_json(Method::GET, &path, query.as_slice(), None)
+            .await
     }
 
     /// Returns an attempt by its ID.
     ///
     /// # Errors
-    /// As [`webhook`](Client::webhook). [`ClientError::Refused`] with the code `no_attempt`: the log does not have it.
-    pub async fn attempt(&self, name: &str, id: u64) -> Result<Value, ClientError> {
+    /// [`ClientError::Refused`] with the code `no_attempt`: the log does not have it.
+    pub async fn get_attempt(&self, name: &str, id: u64) -> Response<Attempt> {
         let path = ["v1", "webhooks", name, "attempts", &id.to_string()];
         self.request_json(Method::GET, &path, &[], None).await
     }
@@ -100,25 +89,16 @@ impl Client {
     /// Sends the events of an attempt again, and returns their number.
     ///
     /// # Errors
-    /// As [`attempt`](Client::attempt). [`ClientError::Refused`] with the code `index_gone`: the timeline no longer
-    /// keeps the events.
-    pub async fn resend_attempt(&self, name: &str, id: u64) -> Result<Value, ClientError> {
-        let path = [
-            "v1",
-            "webhooks",
-            name,
-            "attempts",
-            &id.to_string(),
-            "resend",
-        ];
+    /// As [`get_attempt`](Client::get_attempt). [`ClientError::Refused`] with the code `index_gone`: the timeline no
+    /// longer keeps the events.
+    pub async fn repeat_attempt(&self, name: &str, id: u64) -> Response<Settled> {
+        let id = id.to_string();
+        let path = ["v1", "webhooks", name, "attempts", &id, "resend"];
         self.request_json(Method::POST, &path, &[], None).await
     }
 
     /// Lists the dead letters of a webhook.
-    ///
-    /// # Errors
-    /// As [`webhook`](Client::webhook).
-    pub async fn dead_letters(&self, name: &str) -> Result<Value, ClientError> {
+    pub async fn list_dead_letters(&self, name: &str) -> Response<DeadLetters> {
         let path = ["v1", "webhooks", name, "dead"];
         self.request_json(Method::GET, &path, &[], None).await
     }
@@ -126,14 +106,13 @@ impl Client {
     /// Retries or deletes dead letters of a webhook: the one with this `id`, or all of them.
     ///
     /// # Errors
-    /// As [`webhook`](Client::webhook). [`ClientError::Refused`] with the code `no_dead_letter`: there is no dead
-    /// letter with this ID.
-    pub async fn settle_dead_letters(
+    /// [`ClientError::Refused`] with the code `no_dead_letter`: there is no dead letter with this ID.
+    pub async fn resolve_dead_letters(
         &self,
         name: &str,
         id: Option<u64>,
         send_again: bool,
-    ) -> Result<Value, ClientError> {
+    ) -> Response<Settled> {
         let id = id.map(|id| id.to_string());
         let query = id.as_deref().map(|id| ("id", id));
         let path = ["v1", "webhooks", name, "dead", "retry"];
@@ -145,14 +124,96 @@ impl Client {
             .await
     }
 
-    /// Tests a change of a webhook without applying it. Takes the same `change` as
-    /// [`put_webhook`](Client::put_webhook), and the webhook need not exist.
-    ///
-    /// # Errors
-    /// As [`put_webhook`](Client::put_webhook).
+    async fn send_webhook_change<T: DeserializeOwned>(
+        &self,
+        name: &str,
+        change: &Value,
+        new: bool,
+    ) -> Result<T, ClientError> {
+        let path = ["v1", "webhooks", name];
+        let query = new.then_some(("new", "true"));
+        self.request_json(Method::PUT, &path, query.as_slice(), Some(change))
+            .await
+    }
+}
+
+/// The same requests with JSON instead of types.
+impl Client {
+    /// Like [`list_webhooks`](Client::list_webhooks).
+    pub async fn webhooks(&self) -> Result<Value, ClientError> {
+        Ok(self.list_webhooks().await?.into_json())
+    }
+
+    /// Like [`get_webhook`](Client::get_webhook).
+    pub async fn webhook(&self, name: &str) -> Result<Value, ClientError> {
+        Ok(self.get_webhook(name).await?.into_json())
+    }
+
+    /// Like [`set_webhook`](Client::set_webhook).
+    pub async fn put_webhook(
+        &self,
+        name: &str,
+        change: &Value,
+        new: bool,
+    ) -> Result<Value, ClientError> {
+        self.send_webhook_change(name, change, new).await
+    }
+
+    /// Like [`delete_webhook`](Client::delete_webhook).
+    pub async fn remove_webhook(&self, name: &str) -> Result<Value, ClientError> {
+        Ok(self.delete_webhook(name).await?.into_json())
+    }
+
+    /// Like [`check_webhook`](Client::check_webhook), from one server.
+    pub async fn test_webhook(&self, name: &str) -> Result<Value, ClientError> {
+        Ok(self.check_webhook(name, None, false).await?.into_json())
+    }
+
+    /// Like [`check_webhook`](Client::check_webhook), from all servers.
+    pub async fn test_webhook_everywhere(&self, name: &str) -> Result<Value, ClientError> {
+        Ok(self.check_webhook(name, None, true).await?.into_json())
+    }
+
+    /// Like [`check_webhook`](Client::check_webhook), with a change.
     pub async fn try_webhook(&self, name: &str, change: &Value) -> Result<Value, ClientError> {
         let path = ["v1", "webhooks", name, "test"];
         self.request_json(Method::POST, &path, &[], Some(change))
             .await
+    }
+
+    /// Like [`list_deliveries`](Client::list_deliveries).
+    pub async fn deliveries(&self) -> Result<Value, ClientError> {
+        Ok(self.list_deliveries().await?.into_json())
+    }
+
+    /// Like [`list_attempts`](Client::list_attempts).
+    pub async fn attempts(&self, name: &str, failed: bool) -> Result<Value, ClientError> {
+        Ok(self.list_attempts(name, failed).await?.into_json())
+    }
+
+    /// Like [`get_attempt`](Client::get_attempt).
+    pub async fn attempt(&self, name: &str, id: u64) -> Result<Value, ClientError> {
+        Ok(self.get_attempt(name, id).await?.into_json())
+    }
+
+    /// Like [`repeat_attempt`](Client::repeat_attempt).
+    pub async fn resend_attempt(&self, name: &str, id: u64) -> Result<Value, ClientError> {
+        Ok(self.repeat_attempt(name, id).await?.into_json())
+    }
+
+    /// Like [`list_dead_letters`](Client::list_dead_letters).
+    pub async fn dead_letters(&self, name: &str) -> Result<Value, ClientError> {
+        Ok(self.list_dead_letters(name).await?.into_json())
+    }
+
+    /// Like [`resolve_dead_letters`](Client::resolve_dead_letters).
+    pub async fn settle_dead_letters(
+        &self,
+        name: &str,
+        id: Option<u64>,
+        send_again: bool,
+    ) -> Result<Value, ClientError> {
+        let resolved = self.resolve_dead_letters(name, id, send_again).await;
+        resolved.map(Received::into_json)
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use reqwest::{Method, Url};
-use serde::Deserialize;
+use tidings_api_types::cluster::servers::Addresses;
 use tokio::time::Instant;
 
 use crate::config::ClientConfig;
@@ -13,20 +13,6 @@ use crate::transport::client::{Client, ServerClient};
 
 /// Timeout of the background request.
 const TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The relevant part of the response of `/v1/servers` or `/v1/addresses`.
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Servers {
-    servers: Vec<Server>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Server {
-    #[serde(default)]
-    http: String,
-}
 
 impl Client {
     /// Requests the list of servers in the background, if that is due. `is_long_lived`: the server responded on a
@@ -55,7 +41,7 @@ impl Client {
 async fn list_servers(server: &ServerClient) -> Result<Vec<Url>, ClientError> {
     let list =
         |path| server.exchange_json(server.request(Method::GET, server.url(&["v1", path], &[])));
-    let servers: Servers = match list("addresses").await {
+    let servers: Addresses = match list("addresses").await {
         // Servers of earlier versions lack this route, and list the servers for every token.
         Err(ClientError::Refused { status: 404, .. }) => list("servers").await?,
         listed => listed?,
@@ -66,7 +52,7 @@ async fn list_servers(server: &ServerClient) -> Result<Vec<Url>, ClientError> {
 
 /// The addresses that this client can use, in the response of the server at `responder`. A loopback address is valid
 /// only if that server is on this machine. Otherwise the client would send its token to some other program.
-fn usable_addresses(servers: &Servers, responder: &Url, has_tls: bool) -> Vec<Url> {
+fn usable_addresses(servers: &Addresses, responder: &Url, has_tls: bool) -> Vec<Url> {
     servers
         .servers
         .iter()
@@ -98,7 +84,7 @@ mod tests {
         let text = r#"{"Servers":[{"Name":"a","Http":"10.0.0.1:7480"},{"Name":"b","Http":""},{"Name":"c"},
             {"Name":"d","Http":"ftp://h"},{"Name":"e","Http":"127.0.0.1:7480"},{"Name":"f","Http":"https://f:80"}],
             "Leader":"a"}"#;
-        let servers: Servers = serde_json::from_str(text).unwrap();
+        let servers: Addresses = serde_json::from_str(text).unwrap();
         let urls = usable_addresses(&servers, &responder.parse().unwrap(), has_tls);
         urls.iter().map(ToString::to_string).collect()
     }

@@ -146,18 +146,13 @@ async fn connect_to(client: &Client, name: &str, http: &str) -> anyhow::Result<C
         "its address for clients is unknown; set http.advertise there"
     );
     let client = client.with_server(http)?;
-    let status = client.status().await?;
-    let number = |pointer: &str| {
-        let number = status.get(pointer).and_then(serde_json::Value::as_u64);
-        number.with_context(|| format!("its status has no {pointer}"))
-    };
-    let timeline = status.get("/Timeline/Id").and_then(|id| id.as_str());
+    let timeline = client.get_status().await?.into_inner().timeline;
     Ok(ComparedServer {
         name: name.to_owned(),
         http: http.to_owned(),
-        timeline: timeline.map(str::to_owned),
-        oldest: Index(number("/Timeline/Oldest")?),
-        newest: Index(number("/Timeline/Newest")?),
+        timeline: timeline.id,
+        oldest: (timeline.oldest).context("its status has no /Timeline/Oldest")?,
+        newest: (timeline.newest).context("its status has no /Timeline/Newest")?,
         client,
     })
 }
@@ -188,9 +183,8 @@ async fn compare(
             Err(error) if is_gone(&error) && restarts < RESTARTS_MAX => {
                 restarts += 1;
                 for server in servers {
-                    let status = server.client.status().await?;
-                    let oldest = status.get("/Timeline/Oldest").and_then(|o| o.as_u64());
-                    from = from.max(Index(oldest.unwrap_or(0)));
+                    let status = server.client.get_status().await?;
+                    from = from.max(status.timeline.oldest.unwrap_or_default());
                 }
             }
             Err(error) => return Err(error),

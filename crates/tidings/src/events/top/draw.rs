@@ -4,6 +4,7 @@ use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::Stylize as _;
 use ratatui::text::{Line, Span};
+use tidings_api_types::webhooks::WebhookState;
 use tidings_client::Severity;
 
 use super::model::{FilterField, Model, View};
@@ -140,7 +141,7 @@ fn tab_line(model: &Model) -> Line<'static> {
     let deliveries = model.deliveries();
     let failing = deliveries
         .iter()
-        .filter(|one| one["State"] == "failing")
+        .filter(|one| one.summary.state == WebhookState::Failing)
         .count();
     let failing = match failing {
         0 => format!(" {}", deliveries.len()),

@@ -32,7 +32,7 @@ fn model() -> Model {
             "LastContactMs": 12, "Matched": matched })
     };
     let delivery = json!({ "Name": "ops", "State": "failing", "Index": 4000, "Lag": 711, "LagS": 12, "Rate": 0,
-        "LastError": { "Error": "503 busy" } });
+        "LastError": { "Time": "2026-11-22T07:45:47Z", "Error": "503 busy" } });
     let filter = model.filter.clone();
     let updates = [
         Update::Events(
@@ -49,7 +49,7 @@ fn model() -> Model {
             json!({ "Servers": [server("s1", true, 50), server("s2", false, 47)] }),
         )
         .unwrap())),
-        Update::Deliveries(Ok(json!({ "Deliveries": [delivery] }))),
+        Update::Deliveries(Ok(vec![serde_json::from_value(delivery).unwrap()])),
     ];
     updates.into_iter().for_each(|update| model.apply(update));
     model

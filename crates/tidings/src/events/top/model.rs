@@ -2,7 +2,7 @@
 
 use jiff::tz::TimeZone;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
-use serde_json::Value;
+use tidings_api_types::deliveries::DeliveryStatus;
 use tidings_client::{Entry, EventPage, HistoryRates, Selection, Servers};
 
 use super::events::Events;
@@ -35,7 +35,7 @@ pub enum Update {
     Rates(Selection, Result<HistoryRates, String>),
     Members(Result<Vec<Entry>, String>),
     Servers(Result<Servers, String>),
-    Deliveries(Result<Value, String>),
+    Deliveries(Result<Vec<DeliveryStatus>, String>),
 }
 
 /// The last successful response, and the error of a later request.
@@ -73,7 +73,7 @@ pub struct Model {
     pub rates: Rates,
     pub members: Latest<Vec<Entry>>,
     pub servers: Latest<Servers>,
-    pub deliveries: Latest<Value>,
+    pub deliveries: Latest<Vec<DeliveryStatus>>,
     /// Why the last request for events failed.
     pub problem: Option<String>,
     /// The selected line, counted from the top.
@@ -198,11 +198,8 @@ impl Model {
         }
     }
 
-    /// The deliveries, in the agent's JSON format.
-    pub fn deliveries(&self) -> &[Value] {
-        let response = self.deliveries.value.as_ref();
-        let all = response.and_then(|response| response["Deliveries"].as_array());
-        all.map_or(&[], Vec::as_slice)
+    pub fn deliveries(&self) -> &[DeliveryStatus] {
+        self.deliveries.value.as_deref().unwrap_or_default()
     }
 
     fn show(&mut self, view: View) {

@@ -91,7 +91,10 @@ pub fn start_polling(
     let shared = client.clone();
     let deliveries = move |_| {
         let client = shared.clone();
-        async move { Update::Deliveries(or_message(client.deliveries().await)) }
+        async move {
+            let list = or_message(client.list_deliveries().await);
+            Update::Deliveries(list.map(|list| list.into_inner().deliveries))
+        }
     };
     tokio::spawn(repeat(
         SLOW_INTERVAL,

@@ -7,11 +7,15 @@ use ratatui::style::{Style, Stylize as _};
 use ratatui::text::{Line, Span};
 use ratatui::widgets::{Block, Borders, Cell, Paragraph, Row, Table, TableState, Wrap};
 use serde_json::Value;
+use tidings_api_types::Extensible::Known;
+use tidings_api_types::deliveries::DeliveryStatus;
+use tidings_api_types::webhooks::WebhookState;
 use tidings_client::{Entry, Server, Severity};
 
 use super::events::{self, DisplayedEvent};
 use super::model::{Latest, Model, View};
 use super::palette::{FAINT, color};
+use crate::sinks::deliveries::format_lag;
 use crate::terminal::local_time::in_zone;
 use crate::terminal::output::format_number;
 use crate::terminal::printable::printable;
@@ -289,25 +293,21 @@ fn server(server: &Server, newest: u64) -> Row<'static> {
     ])
 }
 
-fn delivery(delivery: &Value) -> Row<'static> {
-    let number = |name: &str| format_number(delivery[name].as_u64().unwrap_or(0));
-    let state = text(&delivery["State"]);
-    let style = match state.as_str() {
-        "delivering" => Style::new().green(),
-        "failing" | "disabled" => Style::new().red(),
+fn delivery(delivery: &DeliveryStatus) -> Row<'static> {
+    let summary = &delivery.summary;
+    let style = match summary.state {
+        Known(WebhookState::Delivering) => Style::new().green(),
+        Known(WebhookState::Failing | WebhookState::Disabled) => Style::new().red(),
         _ => FAINT,
     };
-    let behind = match delivery["LagS"].as_u64() {
-        Some(seconds) if seconds > 0 => format!("{} ({seconds} s)", number("Lag")),
-        _ => number("Lag"),
-    };
+    let error = delivery.last_error.as_ref().map_or("", |last| &last.error);
     Row::new([
-        Cell::from(text(&delivery["Name"])).bold(),
-        Cell::from(state).style(style),
-        number("Index").into(),
-        behind.into(),
-        format!("{}/s", number("Rate")).into(),
-        text(&delivery["LastError"]["Error"]).into(),
+        Cell::from(printable(&summary.name).into_owned()).bold(),
+        Cell::from(printable(&summary.state.to_string()).into_owned()).style(style),
+        format_number(summary.index.get()).into(),
+        format_lag(delivery).into(),
+        format!("{}/s", format_number(delivery.rate.into())).into(),
+        printable(error).into_owned().into(),
     ])
 }
 

@@ -1,14 +1,17 @@
 //! Options for the settings of a webhook.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, bail};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, ValueEnum};
-use serde_json::{Map, Value, json};
+use tidings_api_types::webhooks::{Format, Secret, StartPosition, WebhookChange};
+use tidings_client::Client;
 use tidings_event::Severity;
 
+use crate::options::start::Start;
 use crate::options::time_span::parse_millis;
 use crate::random_key::random_key;
 
@@ -130,100 +133,108 @@ pub enum BodyFormat {
     Otlp,
 }
 
+impl From<BodyFormat> for Format {
+    fn from(format: BodyFormat) -> Format {
+        match format {
+            BodyFormat::Event => Format::Event,
+            BodyFormat::Gluster => Format::Gluster,
+            BodyFormat::Frame => Format::Frame,
+            BodyFormat::CloudEvents => Format::CloudEvents,
+            BodyFormat::Slack => Format::Slack,
+            BodyFormat::Template => Format::Template,
+            BodyFormat::Otlp => Format::Otlp,
+        }
+    }
+}
+
 impl DeliveryArgs {
-    /// The changed settings in the format of the API.
-    pub fn change(&self, url: Option<String>) -> anyhow::Result<Value> {
-        let mut change = Map::new();
-        let mut add = |name: &str, value: Option<Value>| {
-            if let Some(value) = value {
-                change.insert(name.to_owned(), value);
-            }
+    /// The changed settings. Asks the agent for the index of a start time.
+    pub async fn change(
+        self,
+        url: Option<String>,
+        client: &Client,
+    ) -> anyhow::Result<WebhookChange> {
+        let mut format = self.format.map(Format::from);
+        let mut options: BTreeMap<String, String> = self.options.into_iter().collect();
+        if let Some(template) = read_secret(self.template.as_deref())? {
+            let template = template.context("the template is empty")?;
+            options.insert("template".to_owned(), template);
+            format.get_or_insert(Format::Template);
+        }
+        let secret = match self.generate_secret {
+            true => Some(Some(format!("whsec_{}", STANDARD.encode(random_key()?)))),
+            false => read_secret(self.secret.as_deref())?,
         };
-        add("Url", url.map(Value::from));
-        add("Topics", non_empty(&self.topics));
-        add("Namespace", self.namespace.as_deref().map(Value::from));
-        add("Filter", self.filter.as_deref().map(or_null));
-        add("Severity", self.severity.map(|it| it.as_str().into()));
-        let template = read_secret(self.template.as_deref())?;
-        let format = self
-            .format
-            .or(template.is_some().then_some(BodyFormat::Template));
-        let format = format.and_then(|format| format.to_possible_value());
-        add("Format", format.map(|format| json!(format.get_name())));
-        let pairs = |all: &[(String, String)], value: fn(&str) -> Value| {
-            let all = all.iter().map(|(name, text)| (name.clone(), value(text)));
-            let all: Map<String, Value> = all.collect();
-            (!all.is_empty()).then_some(Value::Object(all))
-        };
-        let mut options = pairs(&self.options, |text| json!(text));
-        if let Some(template) = template {
-            options.get_or_insert_with(|| json!({}))["template"] = template;
-        }
-        add("Options", options);
-        add("BearerToken", read_secret(self.bearer_token.as_deref())?);
-        add("Authorization", read_secret(self.authorization.as_deref())?);
-        add("Secret", self.new_secret()?);
-        add("Credentials", read_file(self.creds.as_deref())?);
-        add("KeepOldSecretS", self.keep_old_secret.map(whole_seconds));
-        add("Headers", pairs(&self.headers, or_null));
-        add("Ca", read_file(self.ca.as_deref())?);
-        add("Certificate", read_file(self.cert.as_deref())?);
-        add("CertificateKey", read_file(self.cert_key.as_deref())?);
-        add("Batch", self.batch.map(Value::from));
-        add("BatchWaitMs", self.batch_wait.map(Value::from));
-        add("Rate", self.rate.map(Value::from));
-        add("Lanes", self.lanes.map(Value::from));
-        add("TimeoutS", self.timeout.map(whole_seconds));
-        add("GiveUpAfterS", self.give_up_after.map(whole_seconds));
-        add("GiveUpOn", non_empty(&self.give_up_on));
-        add("GiveUpTries", self.give_up_tries.map(Value::from));
-        add("Owner", self.owner.as_deref().map(Value::from));
-        add("From", self.from.as_deref().map(start_position));
-        Ok(Value::Object(change))
-    }
-
-    fn new_secret(&self) -> anyhow::Result<Option<Value>> {
-        match self.generate_secret {
-            true => Ok(Some(json!(format!(
-                "whsec_{}",
-                STANDARD.encode(random_key()?)
-            )))),
-            false => read_secret(self.secret.as_deref()),
-        }
-    }
-
-    /// Adds a generated secret to the response, which does not contain it. `change` is the change that was sent.
-    pub fn reveal_generated_secret(&self, change: &Value, response: &mut Value) {
-        if self.generate_secret {
-            response["Secret"] = change["Secret"].clone();
-        }
+        let hidden = |setting: Setting| setting.map(|text| text.map(Secret::new));
+        let headers = self.headers.into_iter();
+        let headers = headers.map(|(name, value)| (name, or_null(&value).map(Secret::new)));
+        Ok(WebhookChange {
+            url,
+            format,
+            options: Some(options).filter(|all| !all.is_empty()),
+            topics: Some(self.topics).filter(|all| !all.is_empty()),
+            namespace: self.namespace,
+            filter: self.filter.as_deref().map(or_null),
+            severity: self.severity.map(Some),
+            bearer_token: hidden(read_secret(self.bearer_token.as_deref())?),
+            authorization: hidden(read_secret(self.authorization.as_deref())?),
+            secret: hidden(secret),
+            credentials: hidden(read_file(self.creds.as_deref())?),
+            keep_old_secret_s: self.keep_old_secret.map(whole_seconds),
+            headers: headers.collect(),
+            ca: read_file(self.ca.as_deref())?,
+            certificate: read_file(self.cert.as_deref())?,
+            certificate_key: hidden(read_file(self.cert_key.as_deref())?),
+            batch: self.batch,
+            batch_wait_ms: self.batch_wait,
+            rate: self.rate,
+            lanes: self.lanes,
+            timeout_s: self.timeout.map(whole_seconds),
+            give_up_after_s: self.give_up_after.map(whole_seconds),
+            give_up_on: Some(self.give_up_on).filter(|all| !all.is_empty()),
+            give_up_tries: self.give_up_tries,
+            paused: None,
+            owner: self.owner,
+            from: match self.from {
+                Some(from) => Some(start_position(&from, client).await?),
+                None => None,
+            },
+        })
     }
 }
 
-/// Converts the start position into the format of the API.
-pub fn start_position(from: &str) -> Value {
-    match (from, from.parse::<u64>()) {
+/// Parses `--from`. A time becomes the index of the first event since then, which the API expects.
+pub async fn start_position(from: &str, client: &Client) -> anyhow::Result<StartPosition> {
+    match (fixed_start(from), from.parse()) {
+        (Some(start), _) => Ok(start),
+        (None, Ok(Start::Time(time))) => Ok(StartPosition::At(time.index(client).await?.get())),
+        _ => bail!(
+            "invalid --from {from:?}: use now, beginning, snapshot, an index, a time, or how long ago, such as 1h"
+        ),
+    }
+}
+
+/// Parses a start that is not a time.
+fn fixed_start(from: &str) -> Option<StartPosition> {
+    match from {
+        "now" => Some(StartPosition::Now),
+        "beginning" => Some(StartPosition::Beginning),
         // The API has another name for it than for streams.
-        ("snapshot", _) => json!("state"),
-        (_, Ok(index)) => json!(index),
-        _ => json!(from),
+        "snapshot" | "state" => Some(StartPosition::State),
+        index => index.parse().ok().map(StartPosition::At),
     }
 }
 
-fn non_empty<T: serde::Serialize>(all: &[T]) -> Option<Value> {
-    (!all.is_empty()).then(|| json!(all))
-}
+/// A text that is unchanged (`None`), removed (`Some(None)`) or set.
+type Setting = Option<Option<String>>;
 
-fn or_null(text: &str) -> Value {
-    match text {
-        "" => Value::Null,
-        text => json!(text),
-    }
+fn or_null(text: &str) -> Option<String> {
+    (!text.is_empty()).then(|| text.to_owned())
 }
 
 /// Rounds up to whole seconds.
-fn whole_seconds(millis: u64) -> Value {
-    json!(millis.div_ceil(1_000))
+fn whole_seconds(millis: u64) -> u64 {
+    millis.div_ceil(1_000)
 }
 
 fn parse_pair(text: &str) -> Result<(String, String), String> {
@@ -233,24 +244,24 @@ fn parse_pair(text: &str) -> Result<(String, String), String> {
 }
 
 /// The text on the command line, or in the file after `@`. An empty text becomes `null`, which removes the setting.
-fn read_secret(given: Option<&str>) -> anyhow::Result<Option<Value>> {
+fn read_secret(given: Option<&str>) -> anyhow::Result<Setting> {
     match given.and_then(|given| given.strip_prefix('@')) {
         None => Ok(given.map(or_null)),
         Some(path) => {
             let text = tidings_text_file::read(path);
             let text = text.with_context(|| format!("cannot read {path}"))?;
-            Ok(Some(json!(text.trim_end_matches(['\r', '\n']))))
+            Ok(Some(Some(text.trim_end_matches(['\r', '\n']).to_owned())))
         }
     }
 }
 
 /// The content of a file. An empty path becomes `null`, which removes the setting.
-fn read_file(path: Option<&str>) -> anyhow::Result<Option<Value>> {
+fn read_file(path: Option<&str>) -> anyhow::Result<Setting> {
     let Some(path) = path.filter(|path| !path.is_empty()) else {
         return Ok(path.map(or_null));
     };
     let text = tidings_text_file::read(path).with_context(|| format!("cannot read {path}"))?;
-    Ok(Some(json!(text)))
+    Ok(Some(Some(text)))
 }
 
 #[cfg(test)]
@@ -260,18 +271,18 @@ mod tests {
     #[test]
     fn secret_is_set_removed_or_left_unchanged() {
         assert_eq!(read_secret(None).unwrap(), None);
-        assert_eq!(read_secret(Some("")).unwrap(), Some(Value::Null));
-        assert_eq!(read_secret(Some("a")).unwrap(), Some(json!("a")));
+        assert_eq!(read_secret(Some("")).unwrap(), Some(None));
+        assert_eq!(read_secret(Some("a")).unwrap(), Some(Some("a".to_owned())));
         assert!(read_secret(Some("@/no/such/file")).is_err());
         assert!(read_file(Some("/no/such/file")).is_err());
-        assert_eq!(read_file(Some("")).unwrap(), Some(Value::Null));
+        assert_eq!(read_file(Some("")).unwrap(), Some(None));
     }
 
     #[test]
     fn starts_have_the_same_names_as_for_streams() {
-        assert_eq!(start_position("snapshot"), json!("state"));
-        assert_eq!(start_position("7"), json!(7));
-        assert_eq!(start_position("1h"), json!("1h"));
+        assert_eq!(fixed_start("snapshot"), Some(StartPosition::State));
+        assert_eq!(fixed_start("7"), Some(StartPosition::At(7)));
+        assert_eq!(fixed_start("1h"), None);
     }
 
     #[test]

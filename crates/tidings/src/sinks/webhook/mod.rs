@@ -7,11 +7,10 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
-use serde_json::{Value, json};
-use tidings_client::Client;
+use tidings_api_types::webhooks::{Secret, Settled, WebhookChange, WebhookDetails};
+use tidings_client::{Client, Received};
 use tidings_delivery::Webhook;
 
-use crate::options::start::Start;
 use crate::terminal::output::{self, OutputArgs, pluralize};
 use crate::terminal::printable::printable;
 use delivery_args::{DeliveryArgs, start_position};
@@ -257,57 +256,60 @@ pub async fn run(verb: WebhookVerb, client: Client) -> anyhow::Result<ExitCode> 
             output,
         }) => {
             let name = name.unwrap_or_else(|| Webhook::name_of_url(&url));
-            let mut settings = delivery.change(Some(url))?;
-            resolve_start(&client, &mut settings).await?;
-            let added = client.put_webhook(&name, &settings, true).await;
-            let mut added = added.with_context(|| format!("cannot add webhook {name}"))?;
-            delivery.reveal_generated_secret(&settings, &mut added);
-            output::print_response(&added, output, render::one)?;
+            let is_generated = delivery.generate_secret;
+            let settings = delivery.change(Some(url), &client).await?;
+            let added = client.set_webhook(&name, &settings, true).await;
+            let added = added.with_context(|| format!("cannot add webhook {name}"))?;
+            print_webhook(
+                added,
+                settings.secret.flatten().filter(|_| is_generated),
+                output,
+            )?;
         }
         WebhookVerb::Mod(ModArgs {
             webhook,
             url,
             delivery,
         }) => {
-            let mut settings = delivery.change(url)?;
-            resolve_start(&client, &mut settings).await?;
-            let mut changed = change(&client, &webhook, &settings).await?;
-            delivery.reveal_generated_secret(&settings, &mut changed);
-            output::print_response(&changed, webhook.output, render::one)?;
+            let is_generated = delivery.generate_secret;
+            let settings = delivery.change(url, &client).await?;
+            change(&client, &webhook, settings, is_generated).await?;
         }
-        WebhookVerb::Pause(webhook) => {
-            change_and_print(&client, &webhook, &json!({"Paused": true})).await?;
-        }
-        WebhookVerb::Resume(webhook) => {
-            change_and_print(&client, &webhook, &json!({"Paused": false})).await?;
-        }
+        WebhookVerb::Pause(webhook) => change(&client, &webhook, paused(true), false).await?,
+        WebhookVerb::Resume(webhook) => change(&client, &webhook, paused(false), false).await?,
         WebhookVerb::Replay(ReplayArgs { webhook, from }) => {
-            let mut from = json!({ "From": start_position(&from) });
-            resolve_start(&client, &mut from).await?;
-            change_and_print(&client, &webhook, &from).await?;
+            let settings = WebhookChange {
+                from: Some(start_position(&from, &client).await?),
+                ..WebhookChange::default()
+            };
+            change(&client, &webhook, settings, false).await?;
         }
         WebhookVerb::Del(NamedArgs { name, output }) => {
-            let removed = client.remove_webhook(&name).await;
+            let removed = client.delete_webhook(&name).await;
             let removed = removed.with_context(|| format!("cannot remove webhook {name}"))?;
             output::print_response(&removed, output, |_, _| {
                 format!("removed webhook {}\n", printable(&name))
             })?;
         }
         WebhookVerb::List(output) => {
-            let webhooks = client.webhooks().await;
+            let webhooks = client.list_webhooks().await;
             let webhooks = webhooks.context("cannot list the webhooks")?;
-            output::print_response(&webhooks, output, render::all)?;
+            output::print_response(&webhooks, output, |all, terminal| {
+                render::all(all, terminal)
+            })?;
         }
         WebhookVerb::Show(NamedArgs { name, output }) => {
-            let webhook = client.webhook(&name).await;
+            let webhook = client.get_webhook(&name).await;
             let webhook = webhook.with_context(|| format!("cannot show webhook {name}"))?;
-            output::print_response(&webhook, output, render::one)?;
+            print_webhook(webhook, None, output)?;
         }
         WebhookVerb::Test(NamedArgs { name, output }) => {
-            let tested = client.test_webhook_everywhere(&name).await;
+            let tested = client.check_webhook(&name, None, true).await;
             let tested = tested.with_context(|| format!("cannot test webhook {name}"))?;
-            output::print_response(&tested, output, render::tested)?;
-            if tested["Ok"] != true {
+            output::print_response(&tested, output, |tested, terminal| {
+                render::tested(tested, terminal)
+            })?;
+            if !tested.ok {
                 return Ok(ExitCode::FAILURE);
             }
         }
@@ -317,39 +319,48 @@ pub async fn run(verb: WebhookVerb, client: Client) -> anyhow::Result<ExitCode> 
     Ok(ExitCode::SUCCESS)
 }
 
-/// Replaces a time in the field `From` by the index of the first event since then, which the API expects.
-async fn resolve_start(client: &Client, settings: &mut Value) -> anyhow::Result<()> {
-    let start = settings["From"].as_str().map(str::parse::<Start>);
-    if let Some(Ok(Start::Time(time))) = start {
-        settings["From"] = json!(time.index(client).await?);
+fn paused(is_paused: bool) -> WebhookChange {
+    WebhookChange {
+        paused: Some(is_paused),
+        ..WebhookChange::default()
     }
-    Ok(())
 }
 
-/// Changes an existing webhook, and returns its new settings.
-async fn change(client: &Client, webhook: &NamedArgs, change: &Value) -> anyhow::Result<Value> {
+/// Changes an existing webhook, and prints its new settings.
+async fn change(
+    client: &Client,
+    webhook: &NamedArgs,
+    change: WebhookChange,
+    is_secret_generated: bool,
+) -> anyhow::Result<()> {
     let name = &webhook.name;
     let failed = || format!("cannot change webhook {name}");
     // The API would add a webhook that does not exist.
-    client.webhook(name).await.with_context(failed)?;
-    let changed = client.put_webhook(name, change, false).await;
-    changed.with_context(failed)
+    client.get_webhook(name).await.with_context(failed)?;
+    let changed = client.set_webhook(name, &change, false).await;
+    let generated = change.secret.flatten().filter(|_| is_secret_generated);
+    print_webhook(changed.with_context(failed)?, generated, webhook.output)
 }
 
-async fn change_and_print(
-    client: &Client,
-    webhook: &NamedArgs,
-    settings: &Value,
+/// Prints a webhook, and reveals the secret that was generated for it: the response does not contain it.
+fn print_webhook(
+    webhook: Received<WebhookDetails>,
+    generated: Option<Secret>,
+    output: OutputArgs,
 ) -> anyhow::Result<()> {
-    let changed = change(client, webhook, settings).await?;
-    output::print_response(&changed, webhook.output, render::one)
+    let (mut json, mut webhook) = (webhook.json().clone(), webhook.into_inner());
+    if let (Some(secret), Some(fields)) = (generated, json.as_object_mut()) {
+        fields.insert("Secret".to_owned(), secret.reveal().into());
+        webhook.secret = Some(secret.reveal().to_owned());
+    }
+    output::print_response(&json, output, |_, terminal| render::one(&webhook, terminal))
 }
 
 async fn attempts(verb: AttemptsVerb, client: &Client) -> anyhow::Result<()> {
     match verb {
         AttemptsVerb::List(AttemptsArgs { webhook, failed }) => {
             let NamedArgs { name, output } = webhook;
-            let attempts = client.attempts(&name, failed).await;
+            let attempts = client.list_attempts(&name, failed).await;
             let attempts =
                 attempts.with_context(|| format!("cannot list the attempts of {name}"))?;
             output::print_response(&attempts, output, |attempts, terminal| {
@@ -358,7 +369,7 @@ async fn attempts(verb: AttemptsVerb, client: &Client) -> anyhow::Result<()> {
         }
         AttemptsVerb::Show(AttemptArgs { webhook, id }) => {
             let NamedArgs { name, output } = webhook;
-            let attempt = client.attempt(&name, id).await;
+            let attempt = client.get_attempt(&name, id).await;
             let attempt = attempt.with_context(|| format!("cannot show attempt {id} of {name}"))?;
             output::print_response(&attempt, output, |attempt, terminal| {
                 render::attempt(attempt, &name, terminal)
@@ -366,7 +377,7 @@ async fn attempts(verb: AttemptsVerb, client: &Client) -> anyhow::Result<()> {
         }
         AttemptsVerb::Resend(AttemptArgs { webhook, id }) => {
             let NamedArgs { name, output } = webhook;
-            let resent = client.resend_attempt(&name, id).await;
+            let resent = client.repeat_attempt(&name, id).await;
             let resent = resent
                 .with_context(|| format!("cannot send the events of attempt {id} of {name}"))?;
             output::print_response(&resent, output, |resent, _| sending_again(resent, &name))
@@ -374,35 +385,33 @@ async fn attempts(verb: AttemptsVerb, client: &Client) -> anyhow::Result<()> {
     }
 }
 
-fn sending_again(response: &Value, name: &str) -> String {
-    let events = response["Events"].as_u64().unwrap_or(0);
-    let events = pluralize(events, "event", "events");
+fn sending_again(response: &Settled, name: &str) -> String {
+    let events = pluralize(response.events, "event", "events");
     format!("sending {events} to {} again\n", printable(name))
 }
 
 async fn dead(verb: DeadVerb, client: &Client) -> anyhow::Result<()> {
     let (letters, send_again) = match verb {
         DeadVerb::List(NamedArgs { name, output }) => {
-            let letters = client.dead_letters(&name).await;
+            let letters = client.list_dead_letters(&name).await;
             let letters =
                 letters.with_context(|| format!("cannot list the dead letters of {name}"))?;
             return output::print_response(&letters, output, |letters, _| {
-                render::dead(letters, &name)
+                render::dead(&letters.dead_letters, letters.lost, &name)
             });
         }
         DeadVerb::Show(LetterArg { webhook, id }) => {
             let NamedArgs { name, output } = webhook;
-            let letters = client.dead_letters(&name).await;
-            let mut letters = letters
+            let letters = client.list_dead_letters(&name).await;
+            let letters = letters
                 .with_context(|| format!("cannot show dead letter {id} of webhook {name}"))?;
-            let all = letters["DeadLetters"].as_array_mut();
-            let Some(letter) = all.and_then(|all| all.iter_mut().find(|it| it["Id"] == id)) else {
+            let Some(at) = letters.dead_letters.iter().position(|it| it.id == id) else {
                 bail!(
                     "webhook {name} has no dead letter {id}; `tidings webhook dead list {name}` lists all"
                 );
             };
-            return output::print_response(&letter.take(), output, |letter, _| {
-                render::dead(&json!({ "DeadLetters": [letter] }), &name)
+            return output::print_response(&letters.json()["DeadLetters"][at], output, |_, _| {
+                render::dead(&letters.dead_letters[at..=at], 0, &name)
             });
         }
         DeadVerb::Retry(letters) => (letters, true),
@@ -410,7 +419,7 @@ async fn dead(verb: DeadVerb, client: &Client) -> anyhow::Result<()> {
     };
     let NamedArgs { name, output } = letters.webhook;
     let settled = client
-        .settle_dead_letters(&name, letters.id, send_again)
+        .resolve_dead_letters(&name, letters.id, send_again)
         .await;
     let settled = settled.with_context(|| match send_again {
         true => format!("cannot retry the dead letters of {name}"),
@@ -418,9 +427,6 @@ async fn dead(verb: DeadVerb, client: &Client) -> anyhow::Result<()> {
     })?;
     output::print_response(&settled, output, |settled, _| match send_again {
         true => sending_again(settled, &name),
-        false => {
-            let events = settled["Events"].as_u64().unwrap_or(0);
-            format!("dropped {}\n", pluralize(events, "event", "events"))
-        }
+        false => format!("dropped {}\n", pluralize(settled.events, "event", "events")),
     })
 }

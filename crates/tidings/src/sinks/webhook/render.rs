@@ -1,44 +1,47 @@
 //! Formats webhooks, dead letters and tests as text.
 
-use std::fmt::Write as _;
+use std::fmt::{Display, Write as _};
 
-use serde_json::Value;
+use tidings_api_types::Extensible::Known;
+use tidings_api_types::webhooks::{
+    Attempt, Attempts, DeadLetter, GIVE_UP_TRIES, Owner, WebhookDetails, WebhookState,
+    WebhookSummary, WebhookTestResult, WebhookTested, Webhooks,
+};
 
 use crate::terminal::output::{Style, TerminalStyle, format_number};
 use crate::terminal::printable::printable;
 use crate::terminal::table::table;
 
 /// The state of a webhook, colored by its severity.
-pub fn state(webhook: &Value, terminal: TerminalStyle) -> String {
-    let state = printable(webhook["State"].as_str().unwrap_or("?"));
-    match &*state {
-        "delivering" => terminal.paint(Style::Green, &state),
-        "paused" => terminal.paint(Style::Dim, &state),
-        _ => terminal.paint(Style::Red, &state),
-    }
+pub fn state(webhook: &WebhookSummary, terminal: TerminalStyle) -> String {
+    let style = match webhook.state {
+        Known(WebhookState::Delivering) => Style::Green,
+        Known(WebhookState::Paused) => Style::Dim,
+        _ => Style::Red,
+    };
+    terminal.paint(style, &text(&webhook.state))
 }
 
-pub fn text(value: &Value) -> String {
-    printable(value.as_str().unwrap_or("-")).into_owned()
+/// A value of a response, escaped for a terminal.
+pub fn text(value: impl Display) -> String {
+    printable(&value.to_string()).into_owned()
 }
 
-pub fn number(value: &Value) -> String {
-    format_number(value.as_u64().unwrap_or(0))
+pub fn or_dash(value: Option<impl Display>) -> String {
+    value.map_or_else(|| "-".to_owned(), text)
 }
 
-pub fn all(response: &Value, terminal: TerminalStyle) -> String {
-    let webhooks = response["Webhooks"].as_array();
-    let rows: Vec<Vec<String>> = webhooks
-        .into_iter()
-        .flatten()
+pub fn all(response: &Webhooks, terminal: TerminalStyle) -> String {
+    let rows: Vec<Vec<String>> = (response.webhooks.iter())
         .map(|webhook| {
+            let summary = &webhook.summary;
             vec![
-                text(&webhook["Name"]),
-                state(webhook, terminal),
-                number(&webhook["Lag"]),
-                text(&webhook["Format"]),
-                text(&webhook["Url"]),
-                owner(&webhook["Owner"]).unwrap_or_else(|| "-".to_owned()),
+                text(&summary.name),
+                state(summary, terminal),
+                format_number(summary.lag),
+                text(&webhook.format),
+                text(&summary.url),
+                or_dash(summary.owner.as_ref().map(owner)),
             ]
         })
         .collect();
@@ -49,152 +52,134 @@ pub fn all(response: &Value, terminal: TerminalStyle) -> String {
         &["NAME", "STATE", "BEHIND", "FORMAT", "URL", "OWNER"],
         &rows,
     );
-    for webhook in webhooks.into_iter().flatten() {
-        if let Some(warning) = webhook["Warning"].as_str() {
+    for WebhookDetails { summary, .. } in &response.webhooks {
+        if let Some(warning) = &summary.warning {
             // Writing to a String cannot fail.
-            let _ = writeln!(shown, "{}: {}", text(&webhook["Name"]), printable(warning));
+            let _ = writeln!(shown, "{}: {}", text(&summary.name), text(warning));
         }
     }
     shown
 }
 
-pub fn one(webhook: &Value, terminal: TerminalStyle) -> String {
-    let name = printable(webhook["Name"].as_str().unwrap_or("?")).into_owned();
-    let mut text = format!(
-        "{} is {}\n",
-        terminal.paint(Style::Bold, &name),
-        state(webhook, terminal)
-    );
-    for (field, label) in [
-        ("Url", "url"),
-        ("Owner", "owner"),
-        ("Format", "format"),
-        ("Options", "options"),
-        ("Topics", "topics"),
-        ("Namespace", "namespace"),
-        ("Filter", "filter"),
-        ("Severity", "severity"),
-        ("BearerToken", "bearer token"),
-        ("Authorization", "authorization"),
-        ("Secret", "secret"),
-        ("Credentials", "credentials"),
-        ("OldSecretUntil", "old secret ends"),
-        ("Headers", "headers"),
-        ("Ca", "ca"),
-        ("Certificate", "certificate"),
-        ("Batch", "batch"),
-        ("Rate", "rate"),
-        ("Lanes", "lanes"),
-        ("TimeoutS", "timeout"),
-        ("GiveUpAfterS", "gives up after"),
-        ("GiveUpOn", "gives up on"),
-        ("GiveUpTries", "tries if invalid"),
-        ("Index", "delivered up to"),
-        ("Lag", "frames behind"),
-        ("Missed", "frames missed"),
-        ("GivenUp", "events given up"),
-    ] {
-        let Some(value) = value(field, &webhook[field]) else {
-            continue;
-        };
-        // Writing to a String cannot fail.
-        let _ = writeln!(
-            text,
-            "  {}  {value}",
-            terminal.paint(Style::Dim, &format!("{label:<15}"))
-        );
-    }
-    text + &problems(webhook, &name)
+/// The settings and the progress. Omits settings that have their usual value.
+pub fn one(webhook: &WebhookDetails, terminal: TerminalStyle) -> String {
+    let summary = &webhook.summary;
+    let number = |number: u64| Some(format_number(number));
+    let unless = |usual: u64, value: u64| number(value).filter(|_| value != usual);
+    let seconds = |seconds: u64| Some(format!("{} s", format_number(seconds)));
+    let tries = webhook.give_up_tries.unwrap_or(GIVE_UP_TRIES);
+    let fields = [
+        ("url", Some(summary.url.clone())),
+        ("owner", summary.owner.as_ref().map(owner)),
+        ("format", Some(webhook.format.to_string())),
+        ("options", list(webhook.options.keys())),
+        ("topics", list(&webhook.topics).or(Some("all".to_owned()))),
+        ("namespace", Some(webhook.namespace.clone())),
+        ("filter", webhook.filter.clone()),
+        ("severity", list(&webhook.severity)),
+        ("bearer token", webhook.bearer_token.clone()),
+        ("authorization", webhook.authorization.clone()),
+        ("secret", webhook.secret.clone()),
+        ("credentials", webhook.credentials.clone()),
+        ("old secret ends", list(webhook.old_secret_until)),
+        ("headers", list(webhook.headers.keys())),
+        ("ca", webhook.ca.clone()),
+        ("certificate", webhook.certificate.clone()),
+        ("batch", unless(1, webhook.batch)),
+        ("rate", unless(0, webhook.rate.into())),
+        ("lanes", unless(1, webhook.lanes.into())),
+        ("timeout", seconds(webhook.timeout_s)),
+        ("gives up after", seconds(webhook.give_up_after_s)),
+        ("gives up on", list(&webhook.give_up_on)),
+        (
+            "tries if invalid",
+            unless(GIVE_UP_TRIES.into(), tries.into()),
+        ),
+        ("delivered up to", number(summary.index.get())),
+        ("frames behind", number(summary.lag)),
+        ("frames missed", number(summary.missed)),
+        ("events given up", unless(0, summary.given_up)),
+    ];
+    format!(
+        "{} is {}\n{}{}",
+        terminal.paint(Style::Bold, &text(&summary.name)),
+        state(summary, terminal),
+        labelled(fields, 15, terminal),
+        problems(summary)
+    )
 }
 
-/// The owner of a webhook, with the name of its token. `None` if the server is of an earlier version.
-fn owner(owner: &Value) -> Option<String> {
-    let given = |field: &str| owner[field].as_str().filter(|text| !text.is_empty());
-    let id = given("Accessor").or(given("Kind"))?;
-    let shown = given("Name").map_or_else(|| id.to_owned(), |name| format!("{id} ({name})"));
-    Some(printable(&shown).into_owned())
+/// The items with commas; `None` if there are none.
+fn list(items: impl IntoIterator<Item = impl Display>) -> Option<String> {
+    let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
+    (!items.is_empty()).then(|| items.join(", "))
 }
 
-/// The text of a field; `None` if it has its usual value.
-fn value(field: &str, value: &Value) -> Option<String> {
-    let texts =
-        |all: Vec<String>| (!all.is_empty()).then(|| printable(&all.join(", ")).into_owned());
-    match value {
-        Value::Null => None,
-        _ if field == "Owner" => owner(value),
-        Value::Array(all) if all.is_empty() && field == "Topics" => Some("all".to_owned()),
-        Value::Array(all) => {
-            let text = |value: &Value| value.as_str().map_or(value.to_string(), str::to_owned);
-            texts(all.iter().map(text).collect())
-        }
-        Value::Object(all) => texts(all.keys().cloned().collect()),
-        Value::Number(number) => {
-            let number = number.as_u64().unwrap_or(0);
-            let is_usual = match field {
-                "Batch" | "Lanes" => number == 1,
-                "Rate" | "GivenUp" => number == 0,
-                "GiveUpTries" => number == 3,
-                _ => false,
-            };
-            let shown = match field {
-                "TimeoutS" | "GiveUpAfterS" => format!("{} s", format_number(number)),
-                _ => format_number(number),
-            };
-            (!is_usual).then_some(shown)
-        }
-        value => Some(printable(value.as_str().unwrap_or("?")).into_owned()),
+/// A line for each field that has a value.
+fn labelled<const N: usize>(
+    fields: [(&str, Option<String>); N],
+    width: usize,
+    terminal: TerminalStyle,
+) -> String {
+    let lines = fields.into_iter().filter_map(|(label, value)| {
+        let label = terminal.paint(Style::Dim, &format!("{label:<width$}"));
+        Some(format!("  {label}  {}\n", text(value?)))
+    });
+    lines.collect()
+}
+
+/// The owner of a webhook, with the name of its token.
+fn owner(owner: &Owner) -> String {
+    let id = match owner.accessor.is_empty() {
+        true => owner.kind.to_string(),
+        false => owner.accessor.clone(),
+    };
+    match owner.name.is_empty() {
+        true => id,
+        false => format!("{id} ({})", owner.name),
     }
 }
 
 /// Describes what keeps the webhook from receiving events, and what to do about it.
-fn problems(webhook: &Value, name: &str) -> String {
-    let mut text = String::new();
-    if let Some(warning) = webhook["Warning"].as_str() {
-        let _ = writeln!(text, "  warning: {}", printable(warning));
+fn problems(webhook: &WebhookSummary) -> String {
+    let (name, mut shown) = (text(&webhook.name), String::new());
+    if let Some(warning) = &webhook.warning {
+        let _ = writeln!(shown, "  warning: {}", text(warning));
     }
-    if let Value::Object(failing) = &webhook["Failing"] {
+    if let Some(failing) = &webhook.failing {
+        let (attempts, error) = (format_number(failing.attempts.into()), text(&failing.error));
         let _ = writeln!(
-            text,
-            "  failed {} times since {}: {}",
-            format_number(failing["Attempts"].as_u64().unwrap_or(0)),
-            printable(failing["Since"].as_str().unwrap_or("?")),
-            printable(failing["Error"].as_str().unwrap_or("?")),
+            shown,
+            "  failed {attempts} times since {}: {error}",
+            failing.since
         );
     }
-    if let Value::Object(disabled) = &webhook["Disabled"] {
-        let _ = writeln!(
-            text,
-            "  disabled since {}: {}\n  to resume delivery: tidings webhook resume {name}",
-            printable(disabled["Since"].as_str().unwrap_or("?")),
-            printable(disabled["Reason"].as_str().unwrap_or("?")),
-        );
+    if let Some(disabled) = &webhook.disabled {
+        let (since, reason) = (disabled.since, text(&disabled.reason));
+        let _ = writeln!(shown, "  disabled since {since}: {reason}");
+        let _ = writeln!(shown, "  to resume delivery: tidings webhook resume {name}");
     }
-    if webhook["DeadEvents"]
-        .as_u64()
-        .is_some_and(|events| events > 0)
-    {
+    if webhook.dead_events > 0 {
         let _ = writeln!(
-            text,
+            shown,
             "  to list the dead letters: tidings webhook dead list {name}"
         );
     }
-    text
+    shown
 }
 
-pub fn attempts(response: &Value, name: &str, terminal: TerminalStyle) -> String {
-    let attempts = response["Attempts"].as_array();
-    let rows: Vec<Vec<String>> = attempts
-        .into_iter()
-        .flatten()
+pub fn attempts(response: &Attempts, name: &str, terminal: TerminalStyle) -> String {
+    let rows: Vec<Vec<String>> = (response.attempts.iter())
         .map(|attempt| {
+            let answer = answer(attempt.location.as_deref(), &attempt.response);
             vec![
-                attempt["Id"].to_string(),
-                text(&attempt["Time"]),
-                number(&attempt["Index"]),
+                attempt.id.to_string(),
+                attempt.time.to_string(),
+                format_number(attempt.index.get()),
                 event_name(attempt),
-                result(attempt, terminal),
-                format!("{} ms", number(&attempt["Ms"])),
-                answer(attempt).unwrap_or_else(|| text(&attempt["Error"])),
+                result(attempt.ok, attempt.status, terminal),
+                format!("{} ms", format_number(attempt.ms)),
+                answer.unwrap_or_else(|| or_dash(attempt.error.as_ref())),
             ]
         })
         .collect();
@@ -208,33 +193,31 @@ pub fn attempts(response: &Value, name: &str, terminal: TerminalStyle) -> String
 }
 
 /// Topic and key of the first event, and the number of the others.
-fn event_name(attempt: &Value) -> String {
-    let mut name = text(&attempt["Topic"]);
-    if let Some(key) = attempt["Key"].as_str().filter(|key| !key.is_empty()) {
-        name = format!("{name} {}", shortened(&printable(key)));
+fn event_name(attempt: &Attempt) -> String {
+    let mut name = text(&attempt.topic);
+    if !attempt.key.is_empty() {
+        name = format!("{name} {}", shortened(&printable(&attempt.key)));
     }
-    match attempt["Events"].as_u64().unwrap_or(1) {
+    match attempt.events {
         0 | 1 => name,
         events => format!("{name} +{}", format_number(events - 1)),
     }
 }
 
-/// The HTTP status, or whether the attempt succeeded.
-fn result(attempt: &Value, terminal: TerminalStyle) -> String {
-    let is_ok = attempt["Ok"].as_bool().unwrap_or(false);
-    let status = attempt["Status"].as_u64().map(|status| status.to_string());
-    let word = if is_ok { "ok" } else { "failed" };
-    let style = if is_ok { Style::Green } else { Style::Red };
+/// The HTTP status, or else whether the request succeeded.
+fn result(is_ok: bool, status: Option<u16>, terminal: TerminalStyle) -> String {
+    let (style, word) = match is_ok {
+        true => (Style::Green, "ok"),
+        false => (Style::Red, "failed"),
+    };
+    let status = status.map(|status| status.to_string());
     terminal.paint(style, status.as_deref().unwrap_or(word))
 }
 
 /// What the receiver answered: the target of a redirect, or the start of the body.
-fn answer(attempt: &Value) -> Option<String> {
-    let location = attempt["Location"].as_str();
-    let redirect = location.map(|location| format!("redirect to {location}"));
-    let body = attempt["Response"].as_str().map(str::to_owned);
-    let answer = redirect.or(body).filter(|answer| !answer.is_empty())?;
-    Some(shortened(&printable(&answer)))
+fn answer(location: Option<&str>, body: &str) -> Option<String> {
+    let answer = location.map_or_else(|| body.to_owned(), |it| format!("redirect to {it}"));
+    (!answer.is_empty()).then(|| shortened(&printable(&answer)))
 }
 
 /// The start of a text that fits into a table.
@@ -246,69 +229,57 @@ fn shortened(text: &str) -> String {
     }
 }
 
-pub fn attempt(attempt: &Value, name: &str, terminal: TerminalStyle) -> String {
-    let (name, id) = (printable(name), attempt["Id"].to_string());
-    let is_ok = attempt["Ok"].as_bool().unwrap_or(false);
-    let result = match is_ok {
+pub fn attempt(attempt: &Attempt, name: &str, terminal: TerminalStyle) -> String {
+    let (name, id) = (printable(name), attempt.id);
+    let result = match attempt.ok {
         true => terminal.paint(Style::Green, "succeeded"),
         false => terminal.paint(Style::Red, "failed"),
     };
     let title = terminal.paint(Style::Bold, &format!("attempt {id} of {name}"));
-    let mut shown = format!("{title} {result}\n");
-    let given = |field: &str| attempt[field].as_str().map(|_| text(&attempt[field]));
-    let status = attempt["Status"].as_u64().map(|status| status.to_string());
-    let response = given("Response").filter(|response| !response.is_empty());
-    for (label, value) in [
-        ("time", given("Time")),
-        ("took", Some(format!("{} ms", number(&attempt["Ms"])))),
-        ("server", given("Server")),
+    let response = Some(attempt.response.clone()).filter(|it| !it.is_empty());
+    let fields = [
+        ("time", Some(attempt.time.to_string())),
+        ("took", Some(format!("{} ms", format_number(attempt.ms)))),
+        ("server", Some(attempt.server.clone())),
         ("event", Some(event_name(attempt))),
-        ("index", Some(number(&attempt["Index"]))),
-        ("event ID", given("EventId")),
-        ("attempt", Some(number(&attempt["Attempt"]))),
-        ("status", status),
-        ("error", given("Error")),
-        ("redirect to", given("Location")),
+        ("index", Some(format_number(attempt.index.get()))),
+        ("event ID", Some(attempt.event_id.clone())),
+        ("attempt", Some(format_number(attempt.attempt.into()))),
+        ("status", attempt.status.map(text)),
+        ("error", attempt.error.clone()),
+        ("redirect to", attempt.location.clone()),
         ("response", response),
-        ("next attempt", given("RetryAt")),
-    ] {
-        if let Some(value) = value {
-            // Writing to a String cannot fail.
-            let label = terminal.paint(Style::Dim, &format!("{label:<12}"));
-            let _ = writeln!(shown, "  {label}  {value}");
-        }
-    }
-    match attempt["Kept"].as_bool() {
-        Some(false) => shown += "  the timeline no longer keeps the event\n",
-        _ => {
-            let _ = writeln!(
-                shown,
-                "  to send it again: tidings webhook attempts resend {name} {id}"
-            );
-        }
-    }
-    shown
+        ("next attempt", attempt.retry_at.map(text)),
+    ];
+    let next = match attempt.kept {
+        true => format!("to send it again: tidings webhook attempts resend {name} {id}"),
+        false => "the timeline no longer keeps the event".to_owned(),
+    };
+    format!(
+        "{title} {result}\n{}  {next}\n",
+        labelled(fields, 12, terminal)
+    )
 }
 
-pub fn dead(response: &Value, name: &str) -> String {
-    let letters = response["DeadLetters"].as_array();
+/// A table of dead letters. `lost` is the number of events in those that were dropped.
+pub fn dead(letters: &[DeadLetter], lost: u64, name: &str) -> String {
     let rows: Vec<Vec<String>> = letters
-        .into_iter()
-        .flatten()
+        .iter()
         .map(|letter| {
-            let frames = match letter["First"] == letter["Last"] {
-                true => number(&letter["First"]),
-                false => format!("{} – {}", number(&letter["First"]), number(&letter["Last"])),
+            let first = format_number(letter.first.get());
+            let frames = match letter.first == letter.last {
+                true => first,
+                false => format!("{first} – {}", format_number(letter.last.get())),
             };
-            let reason = match letter["Kept"].as_bool() {
-                Some(false) => format!("{} (partly no longer retained)", text(&letter["Reason"])),
-                _ => text(&letter["Reason"]),
+            let reason = match letter.kept {
+                true => text(&letter.reason),
+                false => format!("{} (partly no longer retained)", text(&letter.reason)),
             };
             vec![
-                letter["Id"].to_string(),
-                number(&letter["Events"]),
+                letter.id.to_string(),
+                format_number(letter.events),
                 frames,
-                text(&letter["Since"]),
+                letter.since.to_string(),
                 reason,
             ]
         })
@@ -317,8 +288,8 @@ pub fn dead(response: &Value, name: &str) -> String {
         true => format!("{} has no dead letters\n", printable(name)),
         false => table(&["ID", "EVENTS", "FRAMES", "SINCE", "REASON"], &rows),
     };
-    if response["Lost"].as_u64().is_some_and(|lost| lost > 0) {
-        let lost = number(&response["Lost"]);
+    if lost > 0 {
+        let lost = format_number(lost);
         let _ = writeln!(
             shown,
             "{lost} more events are no longer retained by the timeline"
@@ -327,23 +298,14 @@ pub fn dead(response: &Value, name: &str) -> String {
     shown
 }
 
-pub fn tested(response: &Value, terminal: TerminalStyle) -> String {
-    let servers = response["Servers"].as_array();
-    let rows: Vec<Vec<String>> = servers
-        .into_iter()
-        .flatten()
+pub fn tested(response: &WebhookTested, terminal: TerminalStyle) -> String {
+    let rows: Vec<Vec<String>> = (response.servers.iter())
         .map(|server| {
-            let (style, word) = match server["Ok"].as_bool() {
-                Some(true) => (Style::Green, "ok"),
-                _ => (Style::Red, "failed"),
-            };
             vec![
-                text(&server["Node"]),
-                terminal.paint(style, word),
-                server["Status"]
-                    .as_u64()
-                    .map_or("-".to_owned(), |it| it.to_string()),
-                format!("{} ms", number(&server["Ms"])),
+                text(&server.node),
+                result(server.ok, None, terminal),
+                or_dash(server.status),
+                format!("{} ms", format_number(server.ms)),
                 test_error(server),
             ]
         })
@@ -352,9 +314,9 @@ pub fn tested(response: &Value, terminal: TerminalStyle) -> String {
 }
 
 /// The error of a test, and what the receiver answered.
-fn test_error(server: &Value) -> String {
-    let error = text(&server["Error"]);
-    match answer(server).filter(|_| server["Ok"] != true) {
+fn test_error(server: &WebhookTestResult) -> String {
+    let (error, response) = (or_dash(server.error.as_ref()), &server.response);
+    match answer(response.location.as_deref(), &response.body).filter(|_| !server.ok) {
         Some(answer) => format!("{error}: {answer}"),
         None => error,
     }
@@ -362,16 +324,49 @@ fn test_error(server: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde::de::DeserializeOwned;
+    use serde_json::{Value, json};
 
     use super::*;
+
+    const TIME: &str = "2026-11-22T07:45:47.000000Z";
+
+    fn parse<T: DeserializeOwned>(json: &Value) -> T {
+        T::deserialize(json).unwrap()
+    }
+
+    #[test]
+    fn webhook_of_another_version_is_shown() {
+        // It lacks Owner and GiveUpTries, and has an unknown format and field.
+        let webhook = json!({ "Name": "ops", "Url": "http://a", "State": "paused", "Format": "later", "Later": 1,
+            "Topics": [], "Namespace": "*", "Secret": "(set)", "Headers": { "a": "(set)", "b": "(set)" }, "Batch": 1,
+            "Lanes": 8, "Rate": 0, "TimeoutS": 30, "GiveUpAfterS": 3600, "GiveUpOn": [404], "Index": 7, "Lag": 0 });
+        let expected = [
+            "ops is paused",
+            "  url              http://a",
+            "  format           later",
+            "  topics           all",
+            "  namespace        *",
+            "  secret           (set)",
+            "  headers          a, b",
+            "  lanes            8",
+            "  timeout          30 s",
+            "  gives up after   3,600 s",
+            "  gives up on      404",
+            "  delivered up to  7",
+            "  frames behind    0",
+            "  frames missed    0",
+        ];
+        let shown = one(&parse(&webhook), TerminalStyle::PLAIN);
+        assert_eq!(shown.lines().collect::<Vec<_>>(), expected);
+    }
 
     #[test]
     fn webhooks_are_listed_as_a_table() {
         let response = json!({ "Webhooks": [{ "Name": "ops", "State": "failing", "Lag": 1234,
             "Format": "event", "Url": "http://a/\u{1b}", "Owner": { "Accessor": "01K", "Name": "ci" } }] });
         assert_eq!(
-            all(&response, TerminalStyle::PLAIN),
+            all(&parse(&response), TerminalStyle::PLAIN),
             "NAME  STATE    BEHIND  FORMAT  URL              OWNER\n\
              ops   failing  1,234   event   http://a/\\u{1b}  01K (ci)\n"
         );
@@ -379,34 +374,35 @@ mod tests {
 
     #[test]
     fn dead_letters_are_listed_as_a_table() {
-        let letter = json!({ "Id": 3, "Events": 2, "First": 7, "Last": 9, "Since": "then",
+        let letter = json!({ "Id": 3, "Events": 2, "First": 7, "Last": 9, "Since": TIME,
             "Reason": "it is down", "Kept": true });
         assert_eq!(
-            dead(&json!({ "DeadLetters": [letter], "Lost": 5 }), "w"),
-            "ID  EVENTS  FRAMES  SINCE  REASON\n\
-             3   2       7 – 9   then   it is down\n\
+            dead(&[parse(&letter)], 5, "w"),
+            "ID  EVENTS  FRAMES  SINCE                        REASON\n\
+             3   2       7 – 9   2026-11-22T07:45:47.000000Z  it is down\n\
              5 more events are no longer retained by the timeline\n"
         );
-        assert_eq!(
-            dead(&json!({ "DeadLetters": [] }), "w"),
-            "w has no dead letters\n"
-        );
+        assert_eq!(dead(&[], 0, "w"), "w has no dead letters\n");
     }
 
     #[test]
     fn answers_of_receivers_are_escaped() {
-        let attempt = json!({ "Id": 17, "Time": "then", "Server": "s1", "Ok": false, "Attempt": 2, "Index": 4711,
+        let attempt = json!({ "Id": 17, "Time": TIME, "Server": "s1", "Ok": false, "Attempt": 2, "Index": 4711,
             "Events": 3, "EventId": "e1", "Topic": "Volume", "Key": "gv1", "Status": 422, "Ms": 12,
-            "Error": "it answered 422", "Response": "a\n\u{1b}[2J", "RetryAt": "soon", "Kept": true });
+            "Error": "it answered 422", "Response": "a\n\u{1b}[2J", "RetryAt": TIME, "Kept": true });
         let answer = "a\\n\\u{1b}[2J";
         assert_eq!(
-            attempts(&json!({ "Attempts": [attempt] }), "w", TerminalStyle::PLAIN),
+            attempts(
+                &parse(&json!({ "Attempts": [attempt] })),
+                "w",
+                TerminalStyle::PLAIN
+            ),
             format!(
-                "ID  TIME  INDEX  EVENT          RESULT  TOOK   ANSWER\n\
-                 17  then  4,711  Volume gv1 +2  422     12 ms  {answer}\n"
+                "ID  TIME                         INDEX  EVENT          RESULT  TOOK   ANSWER\n\
+                 17  {TIME}  4,711  Volume gv1 +2  422     12 ms  {answer}\n"
             )
         );
-        let shown = super::attempt(&attempt, "w", TerminalStyle::PLAIN);
+        let shown = super::attempt(&parse(&attempt), "w", TerminalStyle::PLAIN);
         assert!(shown.starts_with("attempt 17 of w failed\n"), "{shown}");
         assert!(
             shown.contains(&format!("  response      {answer}\n")),
@@ -419,7 +415,7 @@ mod tests {
         let server = json!({ "Node": "s1", "Ok": false, "Status": 308, "Ms": 1, "Error": "it answered 308",
             "Location": "https://b.example/\u{202e}" });
         assert_eq!(
-            test_error(&server),
+            test_error(&parse(&server)),
             "it answered 308: redirect to https://b.example/\\u{202e}"
         );
     }

@@ -184,7 +184,7 @@ fn describe(counter: &CounterReport, caller: &Caller) -> Value {
     let mut description = json!(definition);
     description["Name"] = counter.stored.name.as_str().into();
     description["Labels"] = definition.label_names().into();
-    description["Owner"] = json!(counter.owner);
+    description["Owner"] = json!(counter.owner.describe());
     let is_readable = is_readable(caller, counter);
     if let Some(problem) = &counter.problem {
         let warning =

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use axum::extract::RawQuery;
 use axum::response::Response;
-use serde_json::json;
 use tidings_api_types::ErrorCode;
+use tidings_api_types::cluster::history_chain::{ChainLink, ChainPart, HistoryHead};
 use tidings_event::Index;
 use tidings_raft::HistoryChain;
 use tidings_timeline::{CommandGroup, StateView};
@@ -77,12 +77,16 @@ pub(crate) async fn links(app: ServerApp, RawQuery(query): RawQuery) -> Result<R
     let state = app.state();
     let chain = chain(&state)?;
     let links = chain.links.iter().filter(|link| link.index.get() >= from);
-    let links: Vec<_> = links.take(LINKS_MAX).collect();
-    let mut response = json_response(&json!({
-        "Timeline": state.timeline.map(|timeline| timeline.to_string()),
-        "First": chain.first,
-        "Links": links,
-    }));
+    let links = links.take(LINKS_MAX).map(|link| ChainLink {
+        index: link.index,
+        chain: link.chain.clone(),
+        time: link.time,
+    });
+    let mut response = json_response(&ChainPart {
+        timeline: state.timeline.map(|timeline| timeline.to_string()),
+        first: chain.first,
+        links: links.collect(),
+    });
     set_timeline_header(response.headers_mut(), state.timeline);
     Ok(response)
 }
@@ -100,13 +104,13 @@ fn not_sealed() -> ApiError {
 
 fn respond(state: &StateView, chain: &HistoryChain) -> Result<Response, ApiError> {
     let head = chain.head();
-    let mut response = json_response(&json!({
-        "Timeline": state.timeline.map(|timeline| timeline.to_string()),
-        "First": chain.first,
-        "Index": head.index,
-        "Chain": head.chain,
-        "Time": head.time,
-    }));
+    let mut response = json_response(&HistoryHead {
+        timeline: state.timeline.map(|timeline| timeline.to_string()),
+        first: chain.first,
+        index: head.index,
+        chain: head.chain.clone(),
+        time: head.time.to_string(),
+    });
     set_timeline_header(response.headers_mut(), state.timeline);
     Ok(response)
 }

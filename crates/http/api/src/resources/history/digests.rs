@@ -12,9 +12,9 @@ use std::sync::Arc;
 
 use axum::extract::RawQuery;
 use axum::response::Response;
-use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use tidings_api_types::ErrorCode;
+use tidings_api_types::cluster::digests::{DamagedFrame, DigestInput, Digests, RangeDigests};
 use tidings_event::{DigestFilter, Index};
 use tidings_timeline::{HistoryError, HistoryReader};
 
@@ -37,16 +37,6 @@ const READ_CHECKSUMS: usize = 64 << 10;
 /// Damaged frames that the response lists.
 const DAMAGED_MAX: usize = 16;
 
-/// The input of a digest.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Input {
-    /// The stored lines: the digest is that of `sha256sum`.
-    Lines,
-    /// The CRC-32 of each line, in 4 bytes, little-endian. It was stored when the line was written, so this does
-    /// not read the lines.
-    Checksums,
-}
-
 /// The parameters of a request.
 #[derive(Clone, Copy, Debug)]
 struct DigestRequest {
@@ -55,16 +45,7 @@ struct DigestRequest {
     to: u64,
     /// Frames per digest.
     step: u64,
-    of: Input,
-}
-
-#[derive(Debug)]
-struct Digests {
-    digests: Vec<String>,
-    /// The last frame that the digests cover.
-    to: u64,
-    /// Damaged frames, with a message for each.
-    damaged: Vec<(u64, String)>,
+    of: DigestInput,
 }
 
 /// `GET /v1/history/digests`.
@@ -90,26 +71,16 @@ pub(crate) async fn digests(
         .await
         .map_err(|_| ApiError::internal("the history could not be read"))?
         .map_err(|error| read_error(&error, Index(request.from)))?;
-    let damaged: Vec<Value> = found
-        .damaged
-        .iter()
-        .map(|(index, message)| json!({ "Index": index, "Message": message }))
-        .collect();
     let view = app.state();
-    let mut response = json_response(&json!({
-        "Timeline": view.timeline.map(|timeline| timeline.to_string()),
-        "Oldest": oldest.get(),
-        "Newest": newest.get(),
-        "From": request.from,
-        "To": found.to,
-        "Step": request.step,
-        "Of": match request.of {
-            Input::Lines => "lines",
-            Input::Checksums => "checksums",
-        },
-        "Digests": found.digests,
-        "Damaged": damaged,
-    }));
+    let mut response = json_response(&RangeDigests {
+        timeline: view.timeline.map(|timeline| timeline.to_string()),
+        oldest,
+        newest,
+        from: Index(request.from),
+        step: request.step,
+        of: request.of,
+        digests: found,
+    });
     set_timeline_header(response.headers_mut(), view.timeline);
     Ok(response)
 }
@@ -144,8 +115,8 @@ impl DigestRequest {
         let to = number("to", ErrorCode::IndexInvalid)?.unwrap_or(newest.get());
         let step = number("step", ErrorCode::StepInvalid)?;
         let of = match query.get("of") {
-            None | Some("checksums") => Input::Checksums,
-            Some("lines") => Input::Lines,
+            None | Some("checksums") => DigestInput::Checksums,
+            Some("lines") => DigestInput::Lines,
             Some(_) => {
                 return Err(ApiError::new(
                     ErrorCode::OfInvalid,
@@ -175,26 +146,26 @@ impl DigestRequest {
     fn compute(&self, history: &dyn HistoryReader) -> Result<Digests, HistoryError> {
         let mut found = Digests {
             digests: Vec::new(),
-            to: self.from - 1,
+            to: Index(self.from - 1),
             damaged: Vec::new(),
         };
         let mut work = 0;
-        while found.to < self.to && (found.digests.len() as u64) < DIGESTS_MAX {
-            let first = found.to + 1;
-            let last = found.to.saturating_add(self.step).min(self.to);
+        while found.to.get() < self.to && (found.digests.len() as u64) < DIGESTS_MAX {
+            let first = found.to.get() + 1;
+            let last = found.to.get().saturating_add(self.step).min(self.to);
             let mut hash = Sha256::new();
             let (cost, cost_max) = match self.of {
-                Input::Checksums => (
+                DigestInput::Checksums => (
                     hash_checksums(history, first, last, &mut hash)?,
                     CHECKSUMS_MAX,
                 ),
-                Input::Lines => (
+                DigestInput::Lines => (
                     hash_lines(history, first, last, &mut hash, &mut found.damaged)?,
                     LINE_BYTES_MAX,
                 ),
             };
             found.digests.push(hex(&hash.finalize()));
-            found.to = last;
+            found.to = Index(last);
             work += cost;
             if work >= cost_max {
                 break;
@@ -234,7 +205,7 @@ fn hash_lines(
     first: u64,
     last: u64,
     hash: &mut Sha256,
-    damaged: &mut Vec<(u64, String)>,
+    damaged: &mut Vec<DamagedFrame>,
 ) -> Result<u64, HistoryError> {
     let mut bytes = 0;
     let mut next = first;
@@ -265,7 +236,10 @@ fn hash_lines(
             Err(error @ HistoryError::Damaged { .. }) => {
                 hash.update(format!("frame {next} is damaged"));
                 if damaged.len() < DAMAGED_MAX {
-                    damaged.push((next, error.to_string()));
+                    damaged.push(DamagedFrame {
+                        index: Index(next),
+                        message: error.to_string(),
+                    });
                 }
                 next += 1;
             }
@@ -327,7 +301,7 @@ mod tests {
         }
     }
 
-    fn find(history: &Lines, from: u64, to: u64, step: u64, of: Input) -> Digests {
+    fn find(history: &Lines, from: u64, to: u64, step: u64, of: DigestInput) -> Digests {
         let request = DigestRequest { from, to, step, of };
         request.compute(history).unwrap()
     }
@@ -338,8 +312,8 @@ mod tests {
             count: 3,
             damaged: vec![],
         };
-        let found = find(&history, 1, 3, 2, Input::Lines);
-        assert_eq!(found.to, 3);
+        let found = find(&history, 1, 3, 2, DigestInput::Lines);
+        assert_eq!(found.to, Index(3));
         let wanted = [&b"b\nc\n"[..], b"d\n"].map(|lines| hex(&Sha256::digest(lines)));
         assert_eq!(found.digests, wanted);
         let crcs: Vec<u8> = [&b"b\n"[..], b"c\n", b"d\n"]
@@ -350,7 +324,7 @@ mod tests {
                 hasher
             })
             .collect();
-        let found = find(&history, 1, 3, 3, Input::Checksums);
+        let found = find(&history, 1, 3, 3, DigestInput::Checksums);
         assert_eq!(found.digests, [hex(&Sha256::digest(crcs))]);
     }
 
@@ -374,14 +348,18 @@ mod tests {
             damaged: vec![7, 18],
         };
         let (one, other) = (
-            find(&intact, 1, 20, 3, Input::Lines),
-            find(&damaged, 1, 20, 3, Input::Lines),
+            find(&intact, 1, 20, 3, DigestInput::Lines),
+            find(&damaged, 1, 20, 3, DigestInput::Lines),
         );
         let differ: Vec<usize> = (0..7)
             .filter(|&at| one.digests[at] != other.digests[at])
             .collect();
         assert_eq!(differ, [2, 5]);
-        let damaged: Vec<u64> = other.damaged.iter().map(|(index, _)| *index).collect();
+        let damaged: Vec<u64> = other
+            .damaged
+            .iter()
+            .map(|frame| frame.index.get())
+            .collect();
         assert_eq!(damaged, [7, 18]);
     }
 
@@ -391,9 +369,9 @@ mod tests {
             count: 1000,
             damaged: vec![],
         };
-        let found = find(&history, 11, 1000, 1, Input::Checksums);
+        let found = find(&history, 11, 1000, 1, DigestInput::Checksums);
         assert_eq!(
-            (found.digests.len() as u64, found.to),
+            (found.digests.len() as u64, found.to.get()),
             (DIGESTS_MAX, 10 + DIGESTS_MAX)
         );
     }

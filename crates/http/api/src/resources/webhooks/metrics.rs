@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use serde_json::{Value, json};
+use tidings_api_types::status::WebhooksStatus;
 use tidings_delivery::{BreakerState, RegisteredWebhook, WebhookState};
 use tidings_event::Timestamp;
 use tidings_prometheus::{Exposition, label};
@@ -17,7 +17,7 @@ use crate::error::ApiError;
 ///
 /// # Errors
 /// The other thread has panicked.
-pub(crate) async fn status_section(view: Arc<StateView>) -> Result<Value, ApiError> {
+pub(crate) async fn status_section(view: Arc<StateView>) -> Result<WebhooksStatus, ApiError> {
     on_another_thread(move || describe(&view)).await
 }
 
@@ -43,19 +43,19 @@ async fn on_another_thread<T: Send + 'static>(
     done.map_err(|_| ApiError::internal("cannot describe the webhooks"))
 }
 
-fn describe(view: &StateView) -> Value {
+fn describe(view: &StateView) -> WebhooksStatus {
     let all = RegisteredWebhook::all(view);
     let names = |state| {
         let matching = all.iter().filter(|one| one.state() == state);
-        let names: Vec<&str> = matching.map(|one| one.webhook.name.as_str()).collect();
+        let names: Vec<String> = matching.map(|one| one.webhook.name.clone()).collect();
         (!names.is_empty()).then_some(names)
     };
-    json!({
-        "Count": all.len(),
-        "Failing": names(WebhookState::Failing),
-        "Disabled": names(WebhookState::Disabled),
-        "Paused": names(WebhookState::Paused),
-    })
+    WebhooksStatus {
+        count: all.len(),
+        failing: names(WebhookState::Failing),
+        disabled: names(WebhookState::Disabled),
+        paused: names(WebhookState::Paused),
+    }
 }
 
 fn append(view: &StateView, text: &mut Exposition) {

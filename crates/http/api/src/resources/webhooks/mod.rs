@@ -6,13 +6,17 @@ use std::time::{Duration, SystemTime};
 
 use axum::extract::{Path, RawQuery, Request};
 use axum::response::Response;
-use serde_json::{Value, json};
+use serde_json::json;
 use tidings_access::{Creator, Level, Right, Token};
-use tidings_api_types::ErrorCode;
+use tidings_api_types::webhooks::{
+    Attempt, Attempts, DeadLetter, DeadLetters, ReceiverResponse, Settled, WebhookChange,
+    WebhookTestResult, WebhookTested,
+};
+use tidings_api_types::{Done, ErrorCode};
 use tidings_delivery::{
-    Attempt, DeadLetter, ReceiverResponse, RegisterError, RegisteredWebhook, Webhook,
-    WebhookChange, WebhookTest, WebhookTestResult, commands_to_register, commands_to_remove,
-    commands_to_resend, commands_to_resolve_dead_letters, is_server_down,
+    ApplyChange as _, NewOwner, RegisterError, RegisteredWebhook, Webhook, WebhookTest,
+    commands_to_register, commands_to_remove, commands_to_resend, commands_to_resolve_dead_letters,
+    is_server_down,
 };
 use tidings_event::Timestamp;
 use tidings_timeline::{CommandGroup, Outcome, Rejection, StateView};
@@ -52,7 +56,7 @@ pub(crate) async fn list(
         find: Box::new(move |view, first| {
             let webhook = first_visible(view, &caller, first)?;
             let description = webhook.describe(view.index);
-            Some((webhook.webhook.name, description))
+            Some((webhook.webhook.name, json!(description)))
         }),
     };
     list.respond(app, query.as_deref()).await
@@ -91,18 +95,19 @@ pub(crate) async fn put(
         }
     };
     let body = read_body(&app, request.into_body(), app.config.publish.body_bytes).await?;
-    let mut change: WebhookChange = serde_json::from_slice(&body)
+    let change: WebhookChange = serde_json::from_slice(&body)
         .map_err(|error| ApiError::new(ErrorCode::WebhookInvalid, error.to_string()))?;
     for _ in 0..ATTEMPTS_MAX {
         let view = read_latest_state(&app).await?;
         let before = existing(&view, &caller, &name)?;
-        change.new_owner = new_owner(&view, &caller, change.owner.as_deref(), before.as_ref())?;
+        let new_owner = new_owner(&view, &caller, change.owner.as_deref(), before.as_ref())?;
         // A URL was given, which takes longer to find.
         let name = before.map_or_else(|| name.clone(), |before| before.webhook.name);
         let group = commands_to_register(
             &view,
             &name,
             change.clone(),
+            new_owner,
             new_only,
             Timestamp::from(SystemTime::now()),
         )?;
@@ -116,7 +121,7 @@ pub(crate) async fn put(
             let warnings = rejection.into_iter().chain(changed.warning());
             let warnings: Vec<String> = warnings.collect();
             if !warnings.is_empty() {
-                description["Warning"] = warnings.join("; ").into();
+                description.summary.warning = Some(warnings.join("; "));
             }
             return Ok(json_response(&description));
         }
@@ -126,13 +131,13 @@ pub(crate) async fn put(
     Err(keeps_changing())
 }
 
-/// The owner of a webhook after a change, as [`WebhookChange::new_owner`]; `None` if it stays the same.
+/// The owner of a webhook after a change; `None` if it stays the same.
 fn new_owner(
     view: &StateView,
     caller: &Caller,
     requested: Option<&str>,
     before: Option<&RegisteredWebhook>,
-) -> Result<Option<(String, Option<Creator>)>, ApiError> {
+) -> Result<Option<NewOwner>, ApiError> {
     let identity = caller.identity();
     let own = || Some((identity.accessor.clone(), identity.creator.clone()));
     match (requested, before) {
@@ -150,11 +155,7 @@ fn new_owner(
     }
 }
 
-fn token_as_owner(
-    view: &StateView,
-    caller: &Caller,
-    accessor: &str,
-) -> Result<(String, Option<Creator>), ApiError> {
+fn token_as_owner(view: &StateView, caller: &Caller, accessor: &str) -> Result<NewOwner, ApiError> {
     if !caller.has_right(Right::Access, Level::Write) {
         return Err(ApiError::new(
             ErrorCode::WebhookInvalid,
@@ -190,7 +191,7 @@ pub(crate) async fn delete(
         // The first command removes the webhook; its progress is removed with it.
         if all_done(&results[..1.min(results.len())])? {
             info!(webhook = name, "removed a webhook");
-            return Ok(json_response(&json!({ "Done": true })));
+            return Ok(json_response(&Done::default()));
         }
     }
     Err(keeps_changing())
@@ -209,7 +210,7 @@ pub(crate) async fn deliveries(
             let webhook = first_visible(view, &caller, first)?;
             let now = Timestamp::from(SystemTime::now());
             let status = webhook.delivery_status(view.index, now);
-            Some((webhook.webhook.name, status))
+            Some((webhook.webhook.name, json!(status)))
         }),
     };
     list.respond(app, query.as_deref()).await
@@ -237,10 +238,10 @@ pub(crate) async fn attempts(
     let log = find(&view, &caller, name)?.attempts(&view);
     let attempts = log.newest_first().into_iter();
     let attempts = attempts.filter(|attempt| !only_failed || attempt.error.is_some());
-    let attempts: Vec<Value> = attempts
+    let attempts = attempts
         .map(|attempt| describe_attempt(attempt, &view))
         .collect();
-    Ok(json_response(&json!({ "Attempts": attempts })))
+    Ok(json_response(&Attempts { attempts }))
 }
 
 /// `GET /v1/webhooks/{name}/attempts/{id}`.
@@ -273,7 +274,7 @@ pub(crate) async fn resend_attempt(
         let (group, events) = commands_to_resend(&view, &name, id, now)?;
         if all_done(&propose(&app, group).await?)? {
             info!(webhook = name, attempt = id, events, "sending events again");
-            return Ok(json_response(&json!({ "Events": events })));
+            return Ok(json_response(&Settled { events }));
         }
     }
     Err(keeps_changing())
@@ -288,27 +289,27 @@ fn attempt_id(text: &str) -> Result<u64, ApiError> {
     })
 }
 
-fn describe_attempt(attempt: &Attempt, view: &StateView) -> Value {
-    json!({
-        "Id": attempt.id,
-        "Time": attempt.time,
-        "Server": attempt.server,
-        "Ok": attempt.error.is_none(),
-        "Attempt": attempt.attempt,
-        "Index": attempt.first.index,
-        "Events": attempt.events,
-        "EventId": attempt.event_id,
-        "Topic": attempt.topic,
-        "Key": attempt.key,
-        "Status": attempt.status,
-        "Ms": attempt.ms,
-        "Error": attempt.error,
-        "Response": attempt.response.body,
-        "Location": attempt.response.location,
-        "RetryAt": attempt.retry_at,
-        "Resent": attempt.is_resent,
-        "Kept": attempt.first.index >= view.oldest,
-    })
+fn describe_attempt(attempt: &tidings_delivery::Attempt, view: &StateView) -> Attempt {
+    Attempt {
+        id: attempt.id,
+        time: attempt.time,
+        server: attempt.server.clone(),
+        ok: attempt.error.is_none(),
+        attempt: attempt.attempt,
+        index: attempt.first.index,
+        events: attempt.events as u64,
+        event_id: attempt.event_id.clone(),
+        topic: attempt.topic.clone(),
+        key: attempt.key.clone(),
+        status: attempt.status,
+        ms: attempt.ms,
+        error: attempt.error.clone(),
+        response: attempt.response.body.clone(),
+        location: attempt.response.location.clone(),
+        retry_at: attempt.retry_at,
+        resent: attempt.is_resent,
+        kept: attempt.first.index >= view.oldest,
+    }
 }
 
 /// `GET /v1/webhooks/{name}/dead`.
@@ -321,22 +322,20 @@ pub(crate) async fn dead_letters(
     let view = read_state(&app, query.as_deref()).await?;
     let mut dead = find(&view, &caller, name)?.dead_letters(&view);
     dead.drop_expired(view.oldest);
-    let describe = |letter: &DeadLetter| {
-        json!({
-            "Id": letter.id,
-            "First": letter.first.index,
-            "Last": letter.last.index,
-            "Events": letter.events,
-            "Since": letter.since,
-            "Until": letter.until,
-            "Reason": letter.reason,
-            "Kept": letter.is_complete(view.oldest),
-        })
-    };
-    let letters: Vec<Value> = dead.letters().iter().map(describe).collect();
-    Ok(json_response(
-        &json!({ "DeadLetters": letters, "Lost": dead.lost }),
-    ))
+    let letters = dead.letters().iter().map(|letter| DeadLetter {
+        id: letter.id,
+        first: letter.first.index,
+        last: letter.last.index,
+        events: letter.events,
+        since: letter.since,
+        until: letter.until,
+        reason: letter.reason.clone(),
+        kept: letter.is_complete(view.oldest),
+    });
+    Ok(json_response(&DeadLetters {
+        dead_letters: letters.collect(),
+        lost: dead.lost,
+    }))
 }
 
 /// `POST /v1/webhooks/{name}/dead/retry`.
@@ -389,7 +388,7 @@ async fn resolve_dead_letters(
                 webhook = name,
                 events, send_again, "removed dead letters from the list"
             );
-            return Ok(json_response(&json!({ "Events": events })));
+            return Ok(json_response(&Settled { events }));
         }
     }
     Err(keeps_changing())
@@ -446,13 +445,13 @@ pub(crate) async fn test(
         .iter()
         .find(|result| result.node == this_server)
         .or(results.first());
-    Ok(json_response(&json!({
-        "Node": first.map(|first| &first.node),
-        "Ok": results.iter().all(|result| result.ok),
-        "Status": first.and_then(|first| first.status),
-        "Error": results.iter().find_map(|result| result.error.as_ref()),
-        "Servers": results,
-    })))
+    Ok(json_response(&WebhookTested {
+        node: first.map(|first| first.node.clone()),
+        ok: results.iter().all(|result| result.ok),
+        status: first.and_then(|first| first.status),
+        error: results.iter().find_map(|result| result.error.clone()),
+        servers: results,
+    }))
 }
 
 /// The registered webhook, or, if the request has a body, the webhook as it would be after that change.

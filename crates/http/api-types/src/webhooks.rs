@@ -1,4 +1,0 @@
-//! Webhooks and other sinks.
-
-#[cfg(test)]
-pub(crate) fn describe(_api: &mut crate::openapi::Api) {}

@@ -1,0 +1,29 @@
+//! The nodes that reported an event.
+
+use reqwest::Method;
+use serde_json::Value;
+use tidings_api_types::reporters::Reporters;
+use tidings_event::Index;
+
+use crate::error::ClientError;
+use crate::received::Received;
+use crate::transport::client::Client;
+
+impl Client {
+    /// Lists the nodes that reported the event at an index.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] with the code `no_reporters`: no reports of this event are known.
+    pub async fn list_reporters(&self, index: Index) -> Result<Received<Reporters>, ClientError> {
+        let path = ["v1", "events", &index.to_string(), "reporters"];
+        self.request_json(Method::GET, &path, &[], None).await
+    }
+
+    /// Like [`list_reporters`](Client::list_reporters), as JSON.
+    ///
+    /// # Errors
+    /// As that method.
+    pub async fn reporters(&self, index: Index) -> Result<Value, ClientError> {
+        self.list_reporters(index).await.map(Received::into_json)
+    }
+}
