@@ -17,6 +17,8 @@ use crate::{
     status::{Member, MemberRole},
 };
 
+/// How long a server may be silent and still count as reachable. Longer than an election takes.
+const SILENCE_MAX: Duration = Duration::from_secs(2);
 /// Time limit for the leader's response.
 const ANSWER_WAIT_MAX: Duration = Duration::from_secs(15);
 /// Pause between two attempts of a read barrier.
@@ -160,6 +162,25 @@ impl Replica {
             Some(local) => local.last_contact(),
             None => self.is_leader().then_some(Duration::ZERO),
         }
+    }
+
+    /// Whether a leader that reaches a majority is known.
+    pub fn has_leader(&self) -> bool {
+        if !self.is_leader() {
+            let silence = self.last_contact();
+            return silence.is_some_and(|silence| silence < SILENCE_MAX);
+        }
+        // A leader that is cut off from the majority does not know yet that it has lost its leadership.
+        let members = self.members();
+        let voters = || {
+            let members = members.iter();
+            members.filter(|member| member.role == MemberRole::Voter)
+        };
+        let is_reachable = |member: &&Member| {
+            let silence = member.last_contact;
+            silence.is_none_or(|silence| silence < SILENCE_MAX)
+        };
+        voters().filter(is_reachable).count() * 2 > voters().count()
     }
 
     /// Removes a server from the cluster. That server is notified and stops. Rejected if the remaining

@@ -4,8 +4,8 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use tidings_event::Index;
 use tidings_raft::{
-    ChangeError, Member, MemberRole, ProposeError, Replica, RestoreScope, Restored, Role,
-    SaveHistory, SnapshotFileError, SnapshotInfo,
+    ChangeError, Member, ProposeError, Replica, RestoreScope, Restored, Role, SaveHistory,
+    SnapshotFileError, SnapshotInfo,
 };
 use tidings_timeline::{Broker, EncodedCommands, StateView};
 use tokio::sync::watch;
@@ -14,9 +14,6 @@ use crate::backend::timeline::{
     CommandResult, PeersStatus, ProposeFailure, ReadFailure, ServerChange, ServerChangeFailure,
     ServerStatus, SnapshotReader, SnapshotWriter, Submitted, Timeline, TimelineStatus,
 };
-
-/// How long a server may be silent and still count as reachable. Longer than an election takes.
-const SILENCE_MAX: Duration = Duration::from_secs(2);
 
 impl Timeline for Replica {
     fn submit(
@@ -46,21 +43,7 @@ impl Timeline for Replica {
     }
 
     fn has_leader(&self) -> bool {
-        if !self.is_leader() {
-            let silence = Replica::last_contact(self);
-            return silence.is_some_and(|silence| silence < SILENCE_MAX);
-        }
-        // A leader that is cut off from the majority does not know yet that it has lost its leadership.
-        let members = self.members();
-        let voters = || {
-            let members = members.iter();
-            members.filter(|member| member.role == MemberRole::Voter)
-        };
-        let is_reachable = |member: &&Member| {
-            let silence = member.last_contact;
-            silence.is_none_or(|silence| silence < SILENCE_MAX)
-        };
-        voters().filter(is_reachable).count() * 2 > voters().count()
+        Replica::has_leader(self)
     }
 
     fn last_contact(&self) -> Option<Duration> {
