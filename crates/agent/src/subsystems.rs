@@ -9,7 +9,7 @@ use tidings_api::{ApiShared, Backend, CounterTask};
 use tidings_delivery::Delivery;
 use tidings_events_socket::EventSink;
 use tidings_history::Indexer;
-use tidings_nomad_follower::FollowerTask;
+use tidings_source::FollowerTask;
 use tidings_tls::ServerTls;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::warn;

@@ -7,8 +7,8 @@ use std::time::{Duration, SystemTime};
 use tidings_api::{ApiConfig, ClientShare};
 use tidings_delivery::{AllowedNetworks, AllowedPaths, DeliveryConfig, DeliveryPolicy};
 use tidings_event::Timestamp;
-use tidings_nomad_follower::GROUP_BYTES_MAX;
 use tidings_raft::{DiskLimits, QueueLimits, ReplicaConfig, VerifyHistory};
+use tidings_source::GROUP_BYTES_MAX;
 use tidings_timeline::{RetentionSettings, Settings};
 
 use crate::config::{Config, VerifyDepth};

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 use tidings_api::{MetricFamily, StatusSource};
 use tidings_event::Limits;
 use tidings_nomad_client::{Client, Config as ClientConfig, Tls};
-use tidings_nomad_follower::{FollowerConfig, FollowerStatus, FollowerTask, Scope, SharedStatus};
+use tidings_nomad_follower::{FollowerConfig, Scope};
 use tidings_raft::Replica;
+use tidings_source::{FollowerTask, Instances};
 use tracing::warn;
 
 use crate::config::{Config, NomadConfig};
@@ -31,7 +32,7 @@ pub(crate) fn object_bytes_max(config: &Config) -> usize {
 
 /// The configured followers, one for each region of each cluster.
 pub(crate) struct NomadFollowers {
-    sources: Vec<(FollowerConfig, SharedStatus)>,
+    instances: Instances,
 }
 
 impl NomadFollowers {
@@ -44,26 +45,19 @@ impl NomadFollowers {
             warn!("{warning}");
         }
         let mut sources = Vec::new();
-        for (name, cluster) in only.into_iter().chain(named) {
-            let added = add_cluster(config, name, cluster, &mut sources);
-            added.map_err(|source| StartError::Nomad {
+        let mut clusters = only.into_iter().chain(named);
+        let instances = clusters
+            .try_for_each(|(name, cluster)| add_cluster(config, name, cluster, &mut sources))
+            .and_then(|()| tidings_nomad_follower::instances(sources))
+            .map_err(|source| StartError::Nomad {
                 source: Box::new(source),
             })?;
-        }
-        Ok(Some(NomadFollowers { sources }).filter(|it| !it.sources.is_empty()))
+        Ok(Some(NomadFollowers { instances }).filter(|it| !it.instances.is_empty()))
     }
 
     /// The followers' section of the status, and their metrics.
     pub(crate) fn status_source(&self) -> Arc<dyn StatusSource> {
-        let sources = self.sources.iter();
-        let sources = sources.map(|(source, status)| FollowedCluster {
-            name: source.scope.name.clone(),
-            region: source.nomad.region.clone(),
-            status: status.clone(),
-        });
-        Arc::new(NomadStatus {
-            clusters: sources.collect(),
-        })
+        Arc::new(FollowersStatus(self.instances.clone()))
     }
 
     /// Starts the followers. They are active whenever this server is the leader.
@@ -72,17 +66,7 @@ impl NomadFollowers {
             warn!("[nomad] has no effect on this agent: only servers follow Nomad clusters");
             return Vec::new();
         };
-        let started = self.sources.into_iter().filter_map(|(source, status)| {
-            FollowerTask::start(replica.clone(), source, status)
-                .inspect_err(|error| {
-                    warn!(
-                        error = crate::error_chain(error),
-                        "cannot follow a Nomad cluster"
-                    )
-                })
-                .ok()
-        });
-        started.collect()
+        self.instances.start(replica)
     }
 }
 
@@ -100,7 +84,7 @@ fn add_cluster(
     config: &Config,
     name: &str,
     cluster: &NomadConfig,
-    sources: &mut Vec<(FollowerConfig, SharedStatus)>,
+    sources: &mut Vec<FollowerConfig>,
 ) -> Result<(), tidings_nomad_client::Error> {
     let regions = match cluster.regions.as_slice() {
         [] => vec![None],
@@ -109,8 +93,6 @@ fn add_cluster(
     let has_several = regions.len() > 1;
     for region in regions {
         let nomad = client_config(cluster, region)?;
-        // Report invalid certificates at startup.
-        Client::new(nomad.clone())?;
         let region = region.filter(|_| has_several).map(String::as_str);
         let names = [Some(name).filter(|name| !name.is_empty()), region];
         let namespace = cluster.namespace.clone();
@@ -128,7 +110,7 @@ fn add_cluster(
                 ..config.limits.event.clone()
             },
         };
-        sources.push((source, SharedStatus::default()));
+        sources.push(source);
     }
     Ok(())
 }
@@ -155,141 +137,18 @@ fn client_config(
     })
 }
 
-struct NomadStatus {
-    clusters: Vec<FollowedCluster>,
-}
+struct FollowersStatus(Instances);
 
-/// A region of a cluster.
-struct FollowedCluster {
-    /// The prefix of its namespaces.
-    name: String,
-    region: Option<String>,
-    status: SharedStatus,
-}
-
-/// A metric with a value for each cluster.
-struct Metric {
-    name: &'static str,
-    help: &'static str,
-    is_counter: bool,
-    of: fn(&FollowerStatus) -> u64,
-}
-
-static METRICS: &[Metric] = &[
-    Metric {
-        name: "tidings_nomad_follows",
-        help: "Whether this server follows the cluster. Only the leader does.",
-        is_counter: false,
-        of: |it| u64::from(it.follows),
-    },
-    Metric {
-        name: "tidings_nomad_streams",
-        help: "Open event streams from Nomad.",
-        is_counter: false,
-        of: |it| it.streams,
-    },
-    Metric {
-        name: "tidings_nomad_recorded_total",
-        help: "Nomad events that were stored on the timeline.",
-        is_counter: true,
-        of: |it| it.recorded,
-    },
-    Metric {
-        name: "tidings_nomad_reconciled_total",
-        help: "Changes that were missing in Nomad's event stream, and found by a comparison.",
-        is_counter: true,
-        of: |it| it.reconciled,
-    },
-    Metric {
-        name: "tidings_nomad_repeated_total",
-        help: "Nomad events that were on the timeline already.",
-        is_counter: true,
-        of: |it| it.repeated,
-    },
-    Metric {
-        name: "tidings_nomad_refused_total",
-        help: "Nomad events that the timeline rejected as invalid.",
-        is_counter: true,
-        of: |it| it.rejected,
-    },
-    Metric {
-        name: "tidings_nomad_too_large_total",
-        help: "Nomad events that were stored without their object, because it exceeded the size limit.",
-        is_counter: true,
-        of: |it| it.too_large,
-    },
-    Metric {
-        name: "tidings_nomad_comparisons_total",
-        help: "Comparisons of all of Nomad's objects with the state.",
-        is_counter: true,
-        of: |it| it.comparisons,
-    },
-    Metric {
-        name: "tidings_nomad_gaps_total",
-        help: "Periods in which events of Nomad may have been missed. Each has an event GapDetected.",
-        is_counter: true,
-        of: |it| it.gaps,
-    },
-    Metric {
-        name: "tidings_nomad_problem",
-        help: "Whether changes of Nomad do not reach the timeline, or only some. `tidings status` shows why.",
-        is_counter: false,
-        of: |it| u64::from(!it.problem.is_empty()),
-    },
-    Metric {
-        name: "tidings_nomad_streams_ended_total",
-        help: "Event streams from Nomad that ended or could not be opened.",
-        is_counter: true,
-        of: |it| it.streams_ended,
-    },
-];
-
-fn section(cluster: &FollowedCluster) -> Value {
-    let now = cluster.status.read();
-    json!({
-        "Name": cluster.name,
-        "Region": cluster.region,
-        "Follows": now.follows,
-        "Address": now.address,
-        "OriginIndex": now.index,
-        "Recorded": now.recorded,
-        "Reconciled": now.reconciled,
-        "Repeated": now.repeated,
-        "Refused": now.rejected,
-        "TooLarge": now.too_large,
-        "Unlisted": (!now.unlisted_topics.is_empty()).then_some(&now.unlisted_topics),
-        "UnlistedNamespaces": (!now.hidden_namespaces.is_empty()).then_some(&now.hidden_namespaces),
-        "Unstreamed": (!now.unstreamed.is_empty()).then_some(&now.unstreamed),
-        "StreamedNamespaces": (!now.separate_namespaces.is_empty()).then_some(&now.separate_namespaces),
-        "Gaps": now.gaps,
-        "Comparisons": now.comparisons,
-        "StreamsEnded": now.streams_ended,
-        "Problem": (!now.problem.is_empty()).then_some(&now.problem),
-    })
-}
-
-impl StatusSource for NomadStatus {
+impl StatusSource for FollowersStatus {
     fn name(&self) -> &'static str {
-        "Nomad"
+        self.0.name()
     }
 
     fn status_section(&self) -> Value {
-        self.clusters.iter().map(section).collect()
+        self.0.status_section()
     }
 
     fn metric_families(&self) -> Vec<MetricFamily> {
-        let now = self.clusters.iter();
-        let now: Vec<_> = now.map(|it| (&it.name, it.status.read())).collect();
-        let family = |number: &Metric| MetricFamily {
-            name: number.name,
-            help: number.help,
-            is_counter: number.is_counter,
-            label: "cluster",
-            values: now
-                .iter()
-                .map(|(name, now)| ((*name).clone(), (number.of)(now)))
-                .collect(),
-        };
-        METRICS.iter().map(family).collect()
+        self.0.metric_families()
     }
 }

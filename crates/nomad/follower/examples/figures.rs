@@ -13,8 +13,9 @@ use std::time::{Duration, Instant, SystemTime};
 use nomad::Nomad;
 use serde_json::{Value, json};
 use tidings_event::{Limits, Timestamp};
-use tidings_nomad_follower::{FollowerConfig, FollowerTask, Scope, SharedStatus};
+use tidings_nomad_follower::{FollowerConfig, Scope, instances};
 use tidings_raft::{Replica, ReplicaConfig};
+use tidings_source::SharedStatus;
 use tokio::time::{interval, sleep};
 
 /// Events in a frame. Nomad collects status updates of allocations for 50 ms, then sends them together.
@@ -48,8 +49,8 @@ async fn main() {
         node_name: "n1".to_owned(),
         limits: Limits::default(),
     };
-    let status = SharedStatus::default();
-    let task = FollowerTask::start(replica.clone(), config, status.clone()).unwrap();
+    let task = instances(vec![config]).unwrap().start(&replica).remove(0);
+    let status = task.status().clone();
     while status.read().comparisons == 0 {
         sleep(Duration::from_millis(10)).await;
     }

@@ -5,31 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use tidings_event::Timestamp;
 use tidings_nomad_client::Namespaces;
+use tidings_source::{ALL, Part, Scope};
 
-use crate::cursor::StreamPosition;
-use crate::{OBJECT_KINDS, ObjectKind};
+use crate::object_kind::{OBJECT_KINDS, ObjectKind};
+use crate::progress::StreamPosition;
 
-/// Stands for all namespaces, and in a [`Part`] for all topics that have no [`ObjectKind`].
-pub(crate) const ALL: &str = "*";
-
-/// The events of one topic in one namespace, as `topic/namespace`. A token may read all of them or none.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Part(String);
-
-impl Part {
-    pub(crate) fn new(topic: &str, namespace: &str) -> Part {
-        let topic = ObjectKind::of(topic).map_or(ALL, |kind| kind.topic);
-        Part([topic, namespace].join("/"))
-    }
-
-    pub(crate) fn topic(&self) -> &str {
-        self.0.split_once('/').map_or("", |(topic, _)| topic)
-    }
-
-    /// Empty for objects without a namespace.
-    pub(crate) fn namespace(&self) -> &str {
-        self.0.split_once('/').map_or("", |(_, name)| name)
-    }
+/// The part of an event. A token may read all events of a part or none. All topics without an [`ObjectKind`] share a part.
+pub(crate) fn part(topic: &str, namespace: &str) -> Part {
+    Part::new(
+        ObjectKind::of(topic).map_or(ALL, |kind| kind.topic),
+        namespace,
+    )
 }
 
 /// The request for one event stream.
@@ -45,10 +31,10 @@ pub(crate) struct Subscription {
 /// Event streams that are read together. No part is in two of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct Coverage {
-    pub subscriptions: Vec<Subscription>,
+pub struct Coverage {
+    pub(crate) subscriptions: Vec<Subscription>,
     /// The followed namespaces that the token could list before the streams were opened.
-    pub namespaces: Namespaces,
+    pub(crate) namespaces: Namespaces,
 }
 
 impl Coverage {
@@ -67,10 +53,10 @@ impl Coverage {
             for topic in topics {
                 let kind = ObjectKind::of(topic);
                 if kind.is_none_or(|kind| kind.is_namespaced) {
-                    parts.extend(namespaces.iter().map(|name| Part::new(topic, name)));
+                    parts.extend(namespaces.iter().map(|name| part(topic, name)));
                 }
                 if kind.is_none_or(|kind| !kind.is_namespaced) {
-                    parts.insert(Part::new(topic, ""));
+                    parts.insert(part(topic, ""));
                 }
             }
         }
@@ -95,6 +81,13 @@ pub(crate) struct CoverageRecord {
     pub time: Timestamp,
     /// Parts that earlier streams had.
     pub lost: BTreeMap<Part, LostPart>,
+}
+
+impl CoverageRecord {
+    /// Name of the record. Stored: never change it.
+    pub(crate) fn name(scope: &Scope) -> String {
+        format!("nomad/coverage/{}", scope.name)
+    }
 }
 
 /// A part that the token may no longer read.

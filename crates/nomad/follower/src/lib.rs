@@ -1,13 +1,7 @@
-//! Copies the events of a Nomad cluster to the timeline, each exactly once, and adds changes that Nomad did not report.
+//! The source for Nomad: copies the events of a cluster to the timeline, and adds changes that Nomad did not report.
 //!
-//! ```text
-//!  event stream ── receive ──▶ ┌──────────┐ ── propose ──▶ timeline: entries, and a record with the cursor
-//!                              │ Follower │                    │
-//!  lists ───────── compare ──▶ └──────────┘ ◀── outcomes ──────┘
-//! ```
-//!
-//! [`Follower`] makes the decisions, without I/O; [`FollowerTask`] runs it on the leader. Each proposal contains events
-//! and the cursor, so the next leader continues exactly after the last stored event.
+//! `tidings_source` runs it on the leader, and stores its events together with the cursor. This crate watches Nomad's
+//! event streams, lists its objects, and decides when events may have been missed ([`NomadTracker`]).
 //!
 //! Each object of Nomad becomes an entry of the state with the same topic, namespace and key. Its payload is Nomad's
 //! payload with one more field, `OriginIndex`: the Raft index in Nomad. A change that only a comparison found, because
@@ -15,25 +9,25 @@
 //! precedes the changes of a gap.
 
 mod change;
-mod change_queue;
 mod coverage;
-mod cursor;
-mod follower;
+mod follower_config;
 mod gap;
 mod listing;
+mod model;
 mod object_kind;
+mod open_streams;
 mod plan;
+mod progress;
 mod scaling;
-mod schedule;
-mod scope;
+mod source;
 mod stall;
-mod status;
 mod stream;
-mod task;
+mod tracker;
 
-pub use follower::{Comparison, Follower, GROUP_BYTES_MAX, MissedObject};
-pub use listing::{ListedObject, Listing};
+pub use follower_config::FollowerConfig;
+pub use model::Nomad;
 pub use object_kind::{Absence, OBJECT_KINDS, ObjectKind};
-pub use scope::Scope;
-pub use status::{FollowerStatus, SharedStatus};
-pub use task::{FollowerConfig, FollowerTask};
+pub use source::instances;
+pub use stream::StreamUpdate;
+pub use tidings_source::Scope;
+pub use tracker::NomadTracker;

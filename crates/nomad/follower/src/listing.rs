@@ -14,38 +14,18 @@ use serde_json::value::RawValue;
 use tidings_error_chain::error_chain;
 use tidings_nomad_client::{Client, Error, Query, percent_encode};
 use tidings_rare_warning::warn_rarely;
-use tidings_timeline::StateView;
+use tidings_source::{ListRequest, ListedObject, Listing, Listings};
 use tokio::task::JoinSet;
 
-use crate::change::{current_origin, known_objects};
-use crate::object_kind::{AUTOPILOT_CONFIG, SCALING_EVENT, SCHEDULER_CONFIG, SERVICES};
-use crate::{Absence, FollowerConfig, OBJECT_KINDS, ObjectKind, scaling};
+use crate::follower_config::FollowerConfig;
+use crate::model::Nomad;
+use crate::object_kind::{
+    AUTOPILOT_CONFIG, Absence, OBJECT_KINDS, ObjectKind, SCALING_EVENT, SCHEDULER_CONFIG, SERVICES,
+};
+use crate::scaling;
 
 /// Maximum number of concurrent requests for one kind of objects.
 const CONCURRENT_REQUESTS_MAX: usize = 8;
-
-/// The objects of a kind that the token may read.
-#[derive(Debug)]
-pub struct Listing {
-    /// The kind.
-    pub kind: &'static ObjectKind,
-    /// The listed namespaces, with the Raft index of their list. If a kind has no namespaces, the only one is empty.
-    /// An object that such a list lacks was deleted.
-    pub indexes: BTreeMap<String, u64>,
-    /// The objects by namespace and key.
-    pub objects: BTreeMap<(String, String), ListedObject>,
-}
-
-/// An object in a list.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ListedObject {
-    /// Raft index of its latest change. 0 if that is unknown, because the token may not read the object.
-    pub modify_index: u64,
-    /// Raft index of its creation. 0 if that is unknown.
-    pub create_index: u64,
-    /// The JSON of the object, if the list contains complete objects and the timeline lacks this version.
-    pub json: Option<Bytes>,
-}
 
 /// Fields that identify an object, whatever its kind.
 #[derive(Default, Deserialize)]
@@ -74,20 +54,6 @@ impl ObjectHead {
     }
 }
 
-/// The lists of all kinds.
-#[derive(Debug, Default)]
-pub(crate) struct Listings {
-    pub listings: Vec<Listing>,
-    /// The followed namespaces that the token may read in any way.
-    pub namespaces: Vec<String>,
-    /// Topics whose lists the token may not read.
-    pub unlisted_topics: Vec<&'static str>,
-    /// Namespaces with objects on the timeline that the token may not list.
-    pub hidden_namespaces: BTreeSet<String>,
-    /// Why some kinds are missing. The listed ones are complete.
-    pub error: Option<Error>,
-}
-
 /// What the token may read of Nomad's access control.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum AclAccess {
@@ -100,16 +66,13 @@ pub(crate) enum AclAccess {
 }
 
 /// The index of a list, and its objects by key.
-type List = (u64, BTreeMap<String, ListedObject>);
+type List = (u64, BTreeMap<String, ListedObject<Nomad>>);
 
 /// Lists the objects of one cluster.
 pub(crate) struct Lister {
     pub client: Client,
     pub config: Arc<FollowerConfig>,
-    /// The state when the lists are requested.
-    pub state: Arc<StateView>,
-    /// Index of the timeline up to which the origin indexes of entries belong to a previous cluster.
-    pub reset_index: u64,
+    pub request: ListRequest<Nomad>,
 }
 
 impl Lister {
@@ -118,14 +81,14 @@ impl Lister {
     ///
     /// # Errors
     /// If no agent responds.
-    pub async fn list_all(self) -> Result<Listings, Error> {
-        let mut lists = Listings::default();
+    pub async fn list_all(self) -> Result<Listings<Nomad>, Error> {
+        let mut lists = Listings::<Nomad>::default();
         let lister = Arc::new(self);
         let access = acl_access(&lister.client).await?;
         let visible = match lister.visible_namespaces().await {
             Ok(visible) => visible,
             Err(error @ Error::Status { .. }) => {
-                lists.error = Some(error);
+                lists.error = Some(error.into());
                 Vec::new()
             }
             Err(error) => return Err(error),
@@ -137,7 +100,7 @@ impl Lister {
             match access {
                 AclAccess::Disabled if kind.needs_management_token => continue,
                 AclAccess::Partial if kind.needs_management_token => {
-                    lists.unlisted_topics.push(kind.topic);
+                    lists.unlisted_topics.push(kind.topic.to_owned());
                     continue;
                 }
                 _ => {}
@@ -148,7 +111,9 @@ impl Lister {
             match listed {
                 Ok(listing) => lists.listings.push(listing),
                 Err(error) if error.is_unsupported() => {}
-                Err(Error::Status { status: 403, .. }) => lists.unlisted_topics.push(kind.topic),
+                Err(Error::Status { status: 403, .. }) => {
+                    lists.unlisted_topics.push(kind.topic.to_owned())
+                }
                 Err(error @ Error::Status { .. }) => {
                     let (topic, reason) = (kind.topic, error_chain(&error));
                     warn_rarely!(
@@ -157,7 +122,7 @@ impl Lister {
                         error = reason,
                         "cannot list objects"
                     );
-                    lists.error.get_or_insert(error);
+                    lists.error.get_or_insert(error.into());
                 }
                 Err(error) => return Err(error),
             }
@@ -175,24 +140,14 @@ impl Lister {
         Ok(self.client.namespaces().await?.into_keys().collect())
     }
 
-    /// The objects of a kind on the timeline, by namespace in Nomad.
-    fn known(&self, kind: &ObjectKind) -> BTreeMap<String, Vec<String>> {
-        let mut known = BTreeMap::<_, Vec<_>>::new();
-        for (namespace, entry, _) in known_objects(&self.state, &self.config.scope, kind) {
-            let keys = known.entry(namespace.to_owned()).or_default();
-            keys.push(entry.name.key.to_string());
-        }
-        known
-    }
-
     async fn list_kind(
         self: &Arc<Lister>,
         kind: &'static ObjectKind,
         visible: &[String],
         access: AclAccess,
         hidden: &mut BTreeSet<String>,
-    ) -> Result<Listing, Error> {
-        let known = self.known(kind);
+    ) -> Result<Listing<Nomad>, Error> {
+        let known = self.request.known(&kind);
         let mut namespaces: BTreeSet<String> = match kind.is_namespaced {
             true => visible.iter().chain(known.keys()).cloned().collect(),
             false => [String::new()].into(),
@@ -211,11 +166,7 @@ impl Lister {
                 }
             }
         });
-        let mut listing = Listing {
-            kind,
-            indexes: BTreeMap::new(),
-            objects: BTreeMap::new(),
-        };
+        let mut listing = Listing::<Nomad>::new(kind);
         let mut forbidden = None;
         for (namespace, list) in lists.await? {
             match list {
@@ -223,7 +174,7 @@ impl Lister {
                     let objects = objects.into_iter();
                     let named = objects.map(|(key, object)| ((namespace.clone(), key), object));
                     listing.objects.extend(named);
-                    listing.indexes.insert(namespace, index);
+                    listing.namespaces.insert(namespace, index);
                 }
                 Err(error) => {
                     if known.contains_key(&namespace) && !namespace.is_empty() {
@@ -233,7 +184,7 @@ impl Lister {
                 }
             }
         }
-        if let (Some(error), true) = (forbidden, listing.indexes.is_empty()) {
+        if let (Some(error), true) = (forbidden, listing.namespaces.is_empty()) {
             return Err(error);
         }
         self.add_hidden_objects(&mut listing, known, access).await?;
@@ -243,7 +194,7 @@ impl Lister {
     /// Adds the objects on the timeline that the list lacks, unless they were deleted.
     async fn add_hidden_objects(
         self: &Arc<Lister>,
-        listing: &mut Listing,
+        listing: &mut Listing<Nomad>,
         known: BTreeMap<String, Vec<String>>,
         access: AclAccess,
     ) -> Result<(), Error> {
@@ -272,12 +223,7 @@ impl Lister {
         });
         for (name, is_deleted) in checked.await? {
             if !is_deleted {
-                let unchanged = ListedObject {
-                    modify_index: 0,
-                    create_index: 0,
-                    json: None,
-                };
-                listing.objects.insert(name, unchanged);
+                listing.objects.insert(name, ListedObject::default());
             }
         }
         Ok(())
@@ -314,7 +260,7 @@ impl Lister {
 
     async fn list_objects(
         &self,
-        kind: &ObjectKind,
+        kind: &'static ObjectKind,
         path: &str,
         namespace: &str,
     ) -> Result<List, Error> {
@@ -326,30 +272,27 @@ impl Lister {
         let index = self.client.list_each(path, &query, |object| {
             let mut head: ObjectHead = serde_json::from_slice(&object)?;
             let key = head.key(kind);
-            let needs_json =
-                kind.object_path.is_none() && self.lacks(kind, namespace, &key, head.modify_index);
-            let listed = ListedObject {
-                modify_index: head.modify_index,
-                create_index: head.create_index,
-                // Copy it, because a slice would keep the larger buffer of the list in memory.
-                json: needs_json.then(|| Bytes::copy_from_slice(&object)),
-            };
-            objects.insert(key, listed);
+            let needs_json = kind.object_path.is_none()
+                && self
+                    .request
+                    .lacks(&kind, namespace, &key, &head.modify_index);
+            // Copy it, because a slice would keep the larger buffer of the list in memory.
+            let json = needs_json.then(|| Bytes::copy_from_slice(&object));
+            objects.insert(
+                key,
+                listed_object(head.modify_index, head.create_index, json),
+            );
             Ok(())
         });
         Ok((index.await?, objects))
     }
 
-    /// Whether the timeline may lack this version of an object. It can have a newer one from before a restore.
-    fn lacks(&self, kind: &ObjectKind, namespace: &str, key: &str, modify_index: u64) -> bool {
-        let namespace = self.config.scope.timeline_namespace(namespace);
-        let entry = self.state.entry(kind.topic, &namespace, key);
-        let known = entry.and_then(|entry| current_origin(entry, self.reset_index));
-        known.is_none_or(|known| known.index != modify_index)
-    }
-
     /// Lists the names of services, then the services of each name.
-    async fn list_services(&self, kind: &ObjectKind, namespace: &str) -> Result<List, Error> {
+    async fn list_services(
+        &self,
+        kind: &'static ObjectKind,
+        namespace: &str,
+    ) -> Result<List, Error> {
         #[derive(Deserialize)]
         #[serde(rename_all = "PascalCase")]
         struct NamespaceServices {
@@ -390,11 +333,7 @@ impl Lister {
         };
         // `scheduler` or `autopilot`.
         let key = path.split('/').nth(3).unwrap_or_default().to_owned();
-        let object = ListedObject {
-            modify_index: head.modify_index,
-            create_index: head.create_index,
-            json: Some(json.into()),
-        };
+        let object = listed_object(head.modify_index, head.create_index, Some(json.into()));
         Ok((head.modify_index, [(key, object)].into()))
     }
 
@@ -405,9 +344,12 @@ impl Lister {
         namespace: &str,
     ) -> Result<List, Error> {
         let mut jobs = scaling::scaled_jobs(&self.client, &query_in(namespace)).await?;
-        let known = known_objects(&self.state, &self.config.scope, kind);
-        let known = known.filter(|(of, ..)| *of == namespace);
-        jobs.extend(known.map(|(_, entry, _)| entry.name.key.to_string()));
+        jobs.extend(
+            self.request
+                .known(&kind)
+                .remove(namespace)
+                .unwrap_or_default(),
+        );
         let statuses = request_all(jobs, |job| {
             let (client, kind, namespace) = (self.client.clone(), kind, namespace.to_owned());
             async move { Ok((read_object(&client, kind, &namespace, &job).await?, job)) }
@@ -419,18 +361,20 @@ impl Lister {
             };
             let newest = scaling::events(&status)?.pop();
             let modify_index = newest.map_or(0, |event| event.index);
-            let needs_json = self.lacks(kind, namespace, &job, modify_index);
+            let needs_json = self.request.lacks(&kind, namespace, &job, &modify_index);
             let json = needs_json.then_some(status);
-            listed.insert(
-                job,
-                ListedObject {
-                    modify_index,
-                    create_index: 0,
-                    json,
-                },
-            );
+            listed.insert(job, listed_object(modify_index, 0, json));
         }
         Ok((0, listed))
+    }
+}
+
+/// An object with the `modify_index` 0 has no known version.
+fn listed_object(modify_index: u64, create_index: u64, json: Option<Bytes>) -> ListedObject<Nomad> {
+    ListedObject {
+        version: (modify_index > 0).then_some(modify_index),
+        create_index,
+        json,
     }
 }
 

@@ -1,3 +1,5 @@
+use tidings_source::Kind;
+
 /// A kind of objects that Nomad can list.
 #[derive(Debug, PartialEq, Eq)]
 pub struct ObjectKind {
@@ -34,6 +36,20 @@ impl ObjectKind {
     /// The kind of a topic. `None` if the topic is unknown.
     pub(crate) fn of(topic: &str) -> Option<&'static ObjectKind> {
         OBJECT_KINDS.iter().find(|kind| kind.topic == topic)
+    }
+}
+
+impl Kind for &'static ObjectKind {
+    fn topic(&self) -> &str {
+        self.topic
+    }
+
+    fn is_namespaced(&self) -> bool {
+        self.is_namespaced
+    }
+
+    fn deletion_type(&self) -> &str {
+        self.deletion_type
     }
 }
 

@@ -11,12 +11,13 @@ use std::time::Duration;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use serde::de::IgnoredAny;
 use tidings_nomad_client::{Client, Error, EventQuery, Namespaces, Query};
+use tidings_source::ALL;
 use tokio::sync::OnceCell;
 use tokio::time::sleep;
 
-use crate::coverage::{ALL, Coverage, Subscription, streamed_topics};
-use crate::object_kind::SERVICES;
-use crate::{FollowerConfig, ObjectKind};
+use crate::coverage::{Coverage, Subscription, streamed_topics};
+use crate::follower_config::FollowerConfig;
+use crate::object_kind::{ObjectKind, SERVICES};
 
 /// Maximum number of namespaces with a stream of their own. A Nomad server accepts 80 streams from one client agent.
 pub(crate) const NAMESPACE_STREAMS_MAX: usize = 32;

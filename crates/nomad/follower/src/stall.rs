@@ -9,6 +9,7 @@ use futures_util::future::join_all;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use tidings_nomad_client::{Client, Message, Query};
+use tidings_pacing::Backoff;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::coverage::{Coverage, Subscription};
@@ -68,7 +69,8 @@ impl StallWatch<'_> {
 
     async fn frames_withheld(&self) {
         let (mut previous, mut checked) = (0, 0);
-        let (mut pause, mut probe_at) = (CHECK_INTERVAL, Instant::now());
+        let mut pause = Backoff::new(CHECK_INTERVAL * 2, PROBE_PAUSE_MAX);
+        let mut probe_at = Instant::now();
         loop {
             let newest = self.evaluations_index().await.unwrap_or(previous);
             if std::mem::replace(&mut previous, newest) > newest {
@@ -90,8 +92,7 @@ impl StallWatch<'_> {
                 return;
             }
             checked = newest;
-            pause = (pause * 2).min(PROBE_PAUSE_MAX);
-            probe_at = Instant::now() + pause;
+            probe_at = Instant::now() + pause.next_delay();
         }
     }
 

@@ -8,15 +8,16 @@ use futures_util::future::try_join_all;
 use tidings_error_chain::error_chain;
 use tidings_nomad_client::{Client, Error, EventStream, Frame, Message, RetryDelay};
 use tidings_rare_warning::warn_rarely;
+use tidings_source::{ALL, SharedStatus};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
-use crate::coverage::{ALL, Coverage};
+use crate::coverage::Coverage;
+use crate::follower_config::FollowerConfig;
 use crate::plan::{NAMESPACE_STREAMS_MAX, Plan, Planner};
 use crate::stall::StallWatch;
-use crate::{FollowerConfig, SharedStatus};
 
 /// Time limit for the first frame. Nomad sends the requested frame immediately if it has it.
 const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(2);
@@ -24,16 +25,19 @@ const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to watch for a new namespace or permission while the token may read nothing, before the next agent is tried.
 const REFUSED_WAIT: Duration = Duration::from_secs(10);
 
+/// The field of the status with the namespaces that have an event stream of their own.
+pub(crate) const STREAMED_NAMESPACES: &str = "StreamedNamespaces";
+
 /// What happened on the event streams.
 #[derive(Debug)]
-pub(crate) enum StreamUpdate {
+pub enum StreamUpdate {
     /// Asks for the index from which to request these streams.
     Opening(Coverage, oneshot::Sender<u64>),
     /// Nomad has accepted these streams from this index.
     Opened(Coverage, u64),
     /// Nomad sent a frame.
     Frame(Frame),
-    /// Each stream has sent its first frame, or [`FIRST_FRAME_TIMEOUT`] is over.
+    /// Each stream has sent its first frame, or the time for that is over.
     Settled,
     /// A frame exceeded the size limit and was skipped.
     FrameSkipped,
@@ -206,7 +210,7 @@ impl StreamReader {
             it.streams = plan.coverage.subscriptions.len() as u64;
             it.stream_problem = problem;
             it.unstreamed = unstreamed;
-            it.separate_namespaces = named;
+            it.set_detail(STREAMED_NAMESPACES, (!named.is_empty()).then_some(named));
             it.streamed_namespaces = parts.iter().map(|it| it.namespace().to_owned()).collect();
         });
     }

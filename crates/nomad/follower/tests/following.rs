@@ -5,37 +5,37 @@
 #[path = "../../logs/tests/nomad/mod.rs"]
 mod nomad;
 
-use std::path::Path;
+#[macro_use]
+#[path = "../../../core/source/tests/conformance/suite.rs"]
+mod suite;
+
+mod conformance;
+
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
+use conformance::config;
 use nomad::Nomad;
 use serde_json::{Value, json};
-use tempfile::TempDir;
-use tidings_event::{Filter, Index, Limits, NamespaceSet, Timestamp, TopicSet};
-use tidings_nomad_follower::{FollowerConfig, FollowerTask, Scope, SharedStatus};
-use tidings_raft::{Replica, ReplicaConfig};
-use tokio::time::{sleep, timeout};
-
-/// Timeout of a test step. A correct build needs much less.
-const STEP_TIMEOUT: Duration = Duration::from_secs(60);
+use suite::{NEVER, Timeline, until};
+use tidings_event::{Limits, Timestamp};
+use tidings_nomad_follower::{FollowerConfig, instances};
+use tidings_source::FollowerTask;
+use tokio::time::sleep;
 
 /// The event stream of Nomad 1.1.0, recorded while jobs started and stopped.
 const RECORDED: &str = include_str!("../../../../interop/fixtures/nomad-1.1.0/event-stream.ndjson");
 
 /// A timeline and a Nomad cluster to follow.
 struct Fixture {
-    _folder: TempDir,
-    replica: Replica,
+    timeline: Timeline,
     nomad: Nomad,
 }
 
 impl Fixture {
     async fn new() -> Fixture {
-        let folder = tempfile::tempdir().unwrap();
         Fixture {
-            replica: open(folder.path()).await,
-            _folder: folder,
+            timeline: Timeline::open().await,
             nomad: Nomad::start().await,
         }
     }
@@ -46,50 +46,12 @@ impl Fixture {
 
     /// Follows a cluster whose namespaces have the prefix `name`.
     fn follow_as(&self, name: &str, nomad: &Nomad, compare_every: Duration) -> FollowerTask {
-        self.follow_with(self.config(name, nomad, compare_every))
+        self.follow_with(config(name, nomad, compare_every))
     }
 
     fn follow_with(&self, config: FollowerConfig) -> FollowerTask {
-        FollowerTask::start(self.replica.clone(), config, SharedStatus::default()).unwrap()
-    }
-
-    fn config(&self, name: &str, nomad: &Nomad, compare_every: Duration) -> FollowerConfig {
-        FollowerConfig {
-            nomad: nomad.client(),
-            scope: Scope {
-                name: name.to_owned(),
-                ..Scope::default()
-            },
-            topics: Vec::new(),
-            compare_every,
-            node_name: "n1".to_owned(),
-            limits: Limits::default(),
-        }
-    }
-
-    /// All events of the timeline.
-    async fn events(&self) -> Vec<Value> {
-        let everything = Filter::new(TopicSet::everything(), NamespaceSet::All, None);
-        let broker = self.replica.broker();
-        let newest = broker.newest();
-        let mut lines = broker.subscribe(everything, Index::FIRST);
-        let mut events = Vec::new();
-        while lines.cursor() < newest {
-            let slice = lines.next().await.unwrap();
-            for line in slice.bytes.split(|&byte| byte == b'\n') {
-                if let Ok(frame) = serde_json::from_slice::<Value>(line) {
-                    events.extend(frame["Events"].as_array().unwrap().iter().cloned());
-                }
-            }
-        }
-        events
-    }
-
-    async fn gap_reasons(&self) -> Vec<Value> {
-        let events = self.events().await.into_iter();
-        let gaps = events.filter(|event| event["Type"] == "GapDetected");
-        gaps.map(|it| it["Payload"]["Gap"]["Reason"].clone())
-            .collect()
+        let instances = instances(vec![config]).unwrap();
+        instances.start(&self.timeline.replica).remove(0)
     }
 
     /// Follows the cluster until the first comparison has stored its namespace.
@@ -102,7 +64,7 @@ impl Fixture {
 
     /// The event of an entry.
     fn entry(&self, topic: &str, namespace: &str, key: &str) -> Option<Value> {
-        let state = self.replica.state();
+        let state = self.timeline.replica.state();
         let entry = state.entry(topic, namespace, key)?;
         let frame: Value = serde_json::from_slice(&entry.line()).unwrap();
         Some(frame["Events"][0].clone())
@@ -136,28 +98,6 @@ impl Fixture {
     }
 }
 
-async fn open(dir: &Path) -> Replica {
-    let clock = || Timestamp::from(SystemTime::now());
-    let config = ReplicaConfig::new(dir.join("data"), 1, clock);
-    let replica = Replica::open(config).await.unwrap();
-    timeout(STEP_TIMEOUT, replica.ready()).await.unwrap();
-    replica
-}
-
-async fn until(what: &str, mut is_true: impl FnMut() -> bool) {
-    let wait = async {
-        while !is_true() {
-            sleep(Duration::from_millis(10)).await;
-        }
-    };
-    assert!(
-        timeout(STEP_TIMEOUT, wait).await.is_ok(),
-        "waited for {what}"
-    );
-}
-
-const NEVER: Duration = Duration::from_secs(3600);
-
 #[tokio::test]
 async fn recorded_stream_is_stored_once_and_objects_are_deleted() {
     let fixture = Fixture::new().await;
@@ -180,12 +120,12 @@ async fn recorded_stream_is_stored_once_and_objects_are_deleted() {
     fixture.nomad.restart_server();
     until("deletions", || {
         // That of the namespace `default` remains.
-        fixture.replica.state().entries_len() == 1
+        fixture.timeline.replica.state().entries_len() == 1
     })
     .await;
     follower.stop().await;
 
-    let events = fixture.events().await;
+    let events = fixture.timeline.events().await;
     let (streamed, reconciled): (Vec<&Value>, Vec<&Value>) = events
         .iter()
         .partition(|event| event["Payload"]["Reconciled"].is_null());
@@ -330,7 +270,7 @@ async fn comparison_covers_all_kinds_of_objects() {
     }
     assert_eq!(follower.status().read().unlisted_topics, [""; 0]);
     follower.stop().await;
-    let events = fixture.events().await;
+    let events = fixture.timeline.events().await;
     for (topic, _, field) in KINDS {
         let last = events.iter().rfind(|event| event["Topic"] == topic);
         let payload = &last.unwrap()["Payload"];
@@ -409,7 +349,7 @@ async fn each_scaling_event_is_stored_once() {
         .until_entry("ScalingEvent", "default", "web", has_count(3))
         .await;
     follower.stop().await;
-    let events = fixture.events().await;
+    let events = fixture.timeline.events().await;
     let scaled = events
         .iter()
         .filter(|event| event["Topic"] == "ScalingEvent");
@@ -534,7 +474,7 @@ async fn objects_that_the_token_may_no_longer_read_are_kept() {
 #[tokio::test]
 async fn oversized_object_is_stored_as_its_size() {
     let fixture = Fixture::new().await;
-    let config = fixture.config("", &fixture.nomad, Duration::from_millis(300));
+    let config = config("", &fixture.nomad, Duration::from_millis(300));
     let follower = fixture.follow_with(FollowerConfig {
         limits: Limits {
             transaction_bytes: 1 << 20,
@@ -618,7 +558,7 @@ async fn equal_names_in_two_clusters_do_not_collide() {
         now.all(|(now, before)| now >= before + 3)
     })
     .await;
-    let state = fixture.replica.state();
+    let state = fixture.timeline.replica.state();
     assert_eq!(state.entries_len(), 6);
     for namespace in ["", "berlin"] {
         assert!(state.entry("Node", namespace, "node-1").is_some());
@@ -648,7 +588,7 @@ async fn regular_comparison_finds_silent_deletions() {
     fixture
         .until_exists("Allocation", "default", "aa-1", false)
         .await;
-    let events = fixture.events().await;
+    let events = fixture.timeline.events().await;
     let last = events.iter().rfind(|event| event["Topic"] == "Allocation");
     let last = last.unwrap();
     assert_eq!(last["Type"], "AllocationDeleted");
@@ -700,7 +640,7 @@ async fn each_event_is_stored_once_despite_restarts_and_broken_streams() {
         }
     }
     follower.stop().await;
-    let events = fixture.events().await;
+    let events = fixture.timeline.events().await;
     let events = events.iter().filter(|event| event["Topic"] != "Namespace");
     let events: Vec<&Value> = events.collect();
     let mut origins: Vec<u64> = events
@@ -710,42 +650,6 @@ async fn each_event_is_stored_once_despite_restarts_and_broken_streams() {
     assert!(origins.is_sorted(), "{origins:?}");
     origins.dedup();
     assert_eq!((origins.len(), events.len()), (written, written));
-}
-
-#[tokio::test]
-async fn recreated_cluster_is_followed_from_its_beginning() {
-    let fixture = Fixture::new().await;
-    for at in 0..5 {
-        fixture
-            .nomad
-            .set_allocation(&format!("old-{at}"), "web", "server", "running");
-    }
-    let follower = fixture.follow(NEVER);
-    fixture
-        .until_exists("Allocation", "default", "old-4", true)
-        .await;
-    until("the first comparison", || {
-        follower.status().read().comparisons > 0
-    })
-    .await;
-    (0..5).for_each(|at| {
-        fixture
-            .nomad
-            .delete_allocation_silently(&format!("old-{at}"))
-    });
-    fixture.nomad.recreate_cluster();
-    fixture
-        .nomad
-        .set_allocation("new-1", "web", "server", "running");
-    fixture
-        .until_exists("Allocation", "default", "new-1", true)
-        .await;
-    fixture
-        .until_exists("Allocation", "default", "old-4", false)
-        .await;
-    assert_eq!(fixture.replica.state().entries_len(), 2);
-    assert_eq!(fixture.gap_reasons().await, ["indexes_restarted"]);
-    follower.stop().await;
 }
 
 #[tokio::test]
@@ -793,7 +697,7 @@ async fn missed_changes_precede_buffered_events_in_nomads_order_with_their_times
     let follower = fixture.follow(NEVER);
     (fixture.until_exists("Deployment", "default", "a-successful", true)).await;
     follower.stop().await;
-    let mut events = fixture.events().await;
+    let mut events = fixture.timeline.events().await;
     events.retain(|event| event["Topic"] != "Namespace");
     let keys: Vec<_> = events.iter().map(|event| &event["Key"]).collect();
     assert_eq!(keys, ["z-failed", "m-cancelled", "a-successful"]);
@@ -813,7 +717,7 @@ async fn emptied_buffer_is_one_gap_for_all_followers_and_only_after_a_change() {
         follower.status().read().comparisons > compared
     })
     .await;
-    assert_eq!(fixture.gap_reasons().await, [Value::Null; 0]);
+    assert_eq!(fixture.timeline.gap_reasons().await, [Value::Null; 0]);
 
     nomad.put_object("Job", None, "default", "web", json!({}));
     nomad.restart_server();
@@ -824,7 +728,7 @@ async fn emptied_buffer_is_one_gap_for_all_followers_and_only_after_a_change() {
     nomad.set_allocation("aa-1", "web", "server", "running");
     fixture.until_stored("aa-1").await;
     follower.stop().await;
-    assert_eq!(fixture.gap_reasons().await, ["stream_interrupted"]);
+    assert_eq!(fixture.timeline.gap_reasons().await, ["stream_interrupted"]);
 }
 
 #[tokio::test]
@@ -840,7 +744,7 @@ async fn oversized_frame_is_one_gap_although_nomad_repeats_it() {
     nomad.set_allocation("aa-1", "web", "server", "running");
     fixture.until_stored("aa-1").await;
     follower.stop().await;
-    assert_eq!(fixture.gap_reasons().await, ["frame_too_large"]);
+    assert_eq!(fixture.timeline.gap_reasons().await, ["frame_too_large"]);
 }
 
 #[tokio::test]
@@ -857,26 +761,7 @@ async fn events_that_arrive_after_a_newer_comparison_are_a_gap() {
     until("the gap", || follower.status().read().gaps > 0).await;
     assert_eq!(follower.status().read().problem, "");
     follower.stop().await;
-    assert_eq!(fixture.gap_reasons().await, ["stream_late"]);
-}
-
-#[tokio::test]
-async fn stream_that_ends_without_closing_is_reopened_without_a_gap() {
-    let fixture = Fixture::new().await;
-    let nomad = &fixture.nomad;
-    nomad.set_allocation("aa-1", "web", "server", "pending");
-    let follower = fixture.follow_compared().await;
-    fixture.until_stored("aa-1").await;
-    nomad.faults.stall_stream.store(true, Ordering::Relaxed);
-    nomad.set_allocation("aa-1", "web", "server", "running");
-    until("the event", || {
-        let status = follower.status().read();
-        assert_eq!(status.problem, "", "only a missing heartbeat revealed it");
-        status.recorded == 2
-    })
-    .await;
-    follower.stop().await;
-    assert_eq!(fixture.gap_reasons().await, [Value::Null; 0]);
+    assert_eq!(fixture.timeline.gap_reasons().await, ["stream_late"]);
 }
 
 #[tokio::test]
@@ -897,7 +782,7 @@ async fn gap_begins_at_the_time_of_the_last_object_although_it_arrived_later() {
     nomad.restart_server();
     fixture.until_exists("Job", "default", "missed", true).await;
     follower.stop().await;
-    let events = fixture.events().await;
+    let events = fixture.timeline.events().await;
     let gap = events.iter().find(|it| it["Type"] == "GapDetected");
     assert_eq!(gap.unwrap()["Payload"]["Gap"]["From"], json!(now));
 }

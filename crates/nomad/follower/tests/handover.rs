@@ -5,10 +5,11 @@
 use bytes::Bytes;
 use tidings_event::{Limits, Timestamp};
 use tidings_nomad_client::{Event, Frame};
-use tidings_nomad_follower::{
-    Comparison, Follower, ListedObject, Listing, OBJECT_KINDS, Scope, SharedStatus,
-};
+use tidings_nomad_follower::{Nomad, NomadTracker, OBJECT_KINDS, Scope, StreamUpdate};
+use tidings_source::{Comparison, ListedObject, Listing, SharedStatus};
 use tidings_timeline::{Applied, Batch, CommandGroup, Settings, Stamper, StateMachine};
+
+type Follower = tidings_source::Follower<Nomad, NomadTracker>;
 
 struct Timeline {
     machine: StateMachine,
@@ -42,7 +43,7 @@ impl Timeline {
 
     /// Passes an event of the service to a follower, and applies its proposal.
     fn follow(&mut self, follower: &mut Follower, index: u64, event_type: &str) {
-        follower.receive(service_event(index, event_type));
+        follower.receive(service_event(index, event_type), Timestamp::default());
         let group = self.proposal(follower).unwrap();
         let applied = self.apply(group);
         assert_eq!(applied.frames.unwrap().len(), 1);
@@ -50,7 +51,7 @@ impl Timeline {
     }
 }
 
-fn service_event(index: u64, event_type: &str) -> Frame {
+fn service_event(index: u64, event_type: &str) -> StreamUpdate {
     let event = Event {
         topic: "Service".to_owned(),
         event_type: event_type.to_owned(),
@@ -61,18 +62,18 @@ fn service_event(index: u64, event_type: &str) -> Frame {
         payload: Bytes::from_static(br#"{"Service":{"ID":"s-1"}}"#),
         raw: Bytes::new(),
     };
-    Frame {
+    StreamUpdate::Frame(Frame {
         index,
         events: vec![event],
-    }
+    })
 }
 
 const SERVICE: &[u8] = br#"{"ID":"s-1"}"#;
 
 /// A list of services at `index`, which contains the service with this `modify_index`.
-fn service_list(index: u64, modify_index: u64) -> Vec<Listing> {
+fn service_list(index: u64, modify_index: u64) -> Vec<Listing<Nomad>> {
     let listed = ListedObject {
-        modify_index,
+        version: Some(modify_index),
         create_index: 0,
         json: Some(Bytes::from_static(SERVICE)),
     };
@@ -81,7 +82,8 @@ fn service_list(index: u64, modify_index: u64) -> Vec<Listing> {
             .iter()
             .find(|kind| kind.topic == "Service")
             .unwrap(),
-        indexes: [("default".to_owned(), index)].into(),
+        all_namespaces: None,
+        namespaces: [("default".to_owned(), index)].into(),
         objects: [(("default".to_owned(), "s-1".to_owned()), listed)].into(),
     }]
 }
@@ -90,7 +92,10 @@ fn service_list(index: u64, modify_index: u64) -> Vec<Listing> {
 fn late_proposal_does_not_restore_deleted_object() {
     let mut timeline = Timeline::new();
     let mut first = timeline.follower(1);
-    first.receive(service_event(5, "ServiceRegistration"));
+    first.receive(
+        service_event(5, "ServiceRegistration"),
+        Timestamp::default(),
+    );
     let late = timeline.proposal(&mut first).unwrap();
 
     // The first server appears to have failed. The next follower stores the same event, then the deletion.
@@ -107,7 +112,10 @@ fn late_proposal_does_not_restore_deleted_object() {
     // A follower without a pending proposal notices its replacement before it proposes anything.
     let mut third = timeline.follower(3);
     timeline.follow(&mut next, 7, "ServiceRegistration");
-    third.receive(service_event(7, "ServiceRegistration"));
+    third.receive(
+        service_event(7, "ServiceRegistration"),
+        Timestamp::default(),
+    );
     assert!(timeline.proposal(&mut third).is_none() && third.is_replaced());
     assert!(!next.is_replaced());
 }
@@ -126,7 +134,7 @@ fn outdated_list_does_not_restore_deleted_object() {
         let Comparison::Missed(mut missed) = comparison else {
             panic!("{comparison:?}");
         };
-        follower.add_missed(missed.remove(0), SERVICE).unwrap();
+        follower.add_missed(missed.remove(0), SERVICE);
         assert_eq!(timeline.proposal(&mut follower).is_some(), is_new);
     }
 }
@@ -140,7 +148,7 @@ fn object_missing_in_unlisted_namespace_is_not_deleted() {
     for (namespace, is_deleted) in [("team", false), ("default", true)] {
         let mut lists = service_list(9, 5);
         lists[0].objects.clear();
-        lists[0].indexes = [(namespace.to_owned(), 9)].into();
+        lists[0].namespaces = [(namespace.to_owned(), 9)].into();
         follower.start_listing(&timeline.machine.view(), Timestamp::default());
         let comparison = follower.compare(lists, &timeline.machine.view());
         assert_eq!(comparison, Comparison::Missed(Vec::new()));

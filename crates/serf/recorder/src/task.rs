@@ -1,29 +1,26 @@
 //! Connects a [`Recorder`] to its surroundings.
 
 use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use tidings_api::Timeline;
 use tidings_event::{Filter, Limits, NamespaceSet, Timestamp, TopicSet};
 use tidings_gossip::serf::SerfMember;
 use tidings_gossip::wire::serf::MemberStatus;
 use tidings_gossip::{Name, Time};
-use tidings_raft::{ProposeError, Replica};
+use tidings_raft::Replica;
 use tidings_serf_node::{Pool, PoolEvent, Subscription as PoolSubscription};
-use tidings_timeline::{CommandGroup, Outcome, Stamper, Subscription, SubscriptionError};
-use tokio::time::{Instant, interval, sleep};
+use tidings_source::{ProposalResult, Proposer, run_proposer};
+use tidings_timeline::{CommandGroup, Stamper, Subscription, SubscriptionError};
+use tokio::time::Instant;
 use tracing::{info, warn};
 
 use crate::commands::push_command;
 use crate::event_format::{MEMBER_TOPIC, SOURCE, USER_EVENT_TOPIC};
 use crate::recorded::recorded_changes;
 use crate::recorder::{ActiveRecorder, Proposal, Recorder, RecorderCounters, RecorderLimits};
-
-/// How often the task checks which server is the active recorder.
-const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How often the members are reconciled even if no events were missed.
 const RECONCILE_INTERVAL: Duration = Duration::from_secs(30);
@@ -73,12 +70,14 @@ pub struct RecorderTask {
     status: Arc<Mutex<RecorderStatus>>,
 }
 
-/// The result of a proposal: one outcome for each command.
-type ProposalResult = Result<Vec<Outcome>, ProposeError>;
-
-struct PendingProposal {
-    result: BoxFuture<'static, ProposalResult>,
-    /// Whether each change is in the proposal. A change that cannot be an event is not.
+/// A task with its pool, as it runs in the loop of all sources.
+struct Running {
+    task: RecorderTask,
+    pool: Pool,
+    is_in_pool: bool,
+    /// Whether the subscription to the timeline has ended. The next check renews it.
+    is_unsubscribed: bool,
+    /// Whether each change is in the pending proposal. A change that cannot be an event is not.
     is_sent: Vec<bool>,
 }
 
@@ -122,33 +121,16 @@ impl RecorderTask {
     }
 
     /// Records until the node has left its pool and no change is pending. Without a leader, that may never happen.
-    pub async fn run(mut self, pool: Pool) {
-        let mut check = interval(CHECK_INTERVAL);
-        let mut proposal: Option<PendingProposal> = None;
-        let mut is_in_pool = true;
-        while is_in_pool || proposal.is_some() || self.recorder.backlog().0 > 0 {
-            tokio::select! {
-                event = self.pool_events.next(), if is_in_pool => match event {
-                    Some(event) => self.on_pool_event(&event),
-                    None => is_in_pool = false,
-                },
-                slice = self.recorded.next() => match slice {
-                    Ok(slice) => self.on_recorded(&slice.bytes),
-                    Err(end) => self.resubscribe(end).await,
-                },
-                (is_sent, result) = completed(&mut proposal) => self.on_result(is_sent, result),
-                _ = check.tick() => self.check(&pool).await,
-            }
-            if proposal.is_none() {
-                proposal = self.propose();
-            }
-            *self.status.lock() = RecorderStatus {
-                active: self.recorder.active(),
-                backlog: self.recorder.backlog(),
-                missed: self.missed,
-                counters: self.recorder.counters(),
-            };
-        }
+    pub async fn run(self, pool: Pool) {
+        let replica = self.replica.clone();
+        let mut running = Running {
+            task: self,
+            pool,
+            is_in_pool: true,
+            is_unsubscribed: false,
+            is_sent: Vec::new(),
+        };
+        run_proposer(&replica, &mut running).await;
     }
 
     fn now(&self) -> Time {
@@ -180,20 +162,9 @@ impl RecorderTask {
         }
     }
 
-    async fn resubscribe(&mut self, end: SubscriptionError) {
-        match end {
-            SubscriptionError::Gap { oldest, .. } => self.recorded.seek(oldest),
-            SubscriptionError::Closed | SubscriptionError::History(_) => {
-                // The state was replaced, or the timeline is shutting down, which ends this task soon.
-                sleep(CHECK_INTERVAL).await;
-                self.recorded = subscribe(&self.replica);
-            }
-        }
-    }
-
     /// Updates the active recorder, and reconciles the members when that is due.
-    async fn check(&mut self, pool: &Pool) {
-        let active = self.find_active(pool.name());
+    async fn check(&mut self, pool: &Pool, is_leader: bool) {
+        let active = self.find_active(pool.name(), is_leader);
         let before = self.recorder.active();
         if active != before {
             self.recorder.set_active(self.now(), active);
@@ -214,11 +185,11 @@ impl RecorderTask {
         }
     }
 
-    fn find_active(&self, own_name: &Name) -> ActiveRecorder {
-        if self.replica.is_leader() {
+    fn find_active(&self, own_name: &Name, is_leader: bool) -> ActiveRecorder {
+        if is_leader {
             return ActiveRecorder::ThisServer;
         }
-        if !Timeline::has_leader(&self.replica) {
+        if !self.replica.has_leader() {
             return ActiveRecorder::None;
         }
         let status = self.replica.status();
@@ -265,27 +236,6 @@ impl RecorderTask {
             .reconcile(now, &members, &state, is_in_other_pool);
     }
 
-    fn propose(&mut self) -> Option<PendingProposal> {
-        let now = self.now();
-        let proposals = self.recorder.propose(now, &self.replica.state());
-        if proposals.is_empty() {
-            return None;
-        }
-        let wall = wall_clock();
-        self.stamper.set_time(wall);
-        let mut group = CommandGroup::new();
-        let is_sent = proposals.iter().map(|proposal| {
-            let received_at = earlier(wall, now.since(proposal.received_at));
-            self.push(proposal, received_at, &mut group)
-        });
-        let is_sent = is_sent.collect();
-        let replica = self.replica.clone();
-        Some(PendingProposal {
-            result: Box::pin(async move { replica.propose(group).await }),
-            is_sent,
-        })
-    }
-
     /// Returns false if the change cannot be an event.
     fn push(&mut self, proposal: &Proposal, time: Timestamp, group: &mut CommandGroup) -> bool {
         let pushed = push_command(proposal, time, &mut self.stamper, &self.limits, group);
@@ -294,27 +244,77 @@ impl RecorderTask {
         }
         pushed.is_ok()
     }
-
-    fn on_result(&mut self, is_sent: Vec<bool>, result: ProposalResult) {
-        let outcomes = result.ok().map(|outcomes| {
-            let mut outcomes = outcomes.into_iter();
-            let outcomes = is_sent
-                .into_iter()
-                .map(|is_sent| if is_sent { outcomes.next() } else { None });
-            outcomes.collect()
-        });
-        self.recorder.on_outcomes(self.now(), outcomes);
-    }
 }
 
-/// Waits for the result of the proposal and removes it. Never returns if there is no proposal.
-async fn completed(proposal: &mut Option<PendingProposal>) -> (Vec<bool>, ProposalResult) {
-    let result = match proposal {
-        Some(proposal) => (&mut proposal.result).await,
-        None => std::future::pending().await,
-    };
-    let is_sent = proposal.take().map(|proposal| proposal.is_sent);
-    (is_sent.unwrap_or_default(), result)
+impl Proposer for Running {
+    async fn receive(&mut self, _is_idle: bool) {
+        let task = &mut self.task;
+        tokio::select! {
+            event = task.pool_events.next(), if self.is_in_pool => match event {
+                Some(event) => task.on_pool_event(&event),
+                None => self.is_in_pool = false,
+            },
+            slice = task.recorded.next(), if !self.is_unsubscribed => match slice {
+                Ok(slice) => task.on_recorded(&slice.bytes),
+                Err(SubscriptionError::Gap { oldest, .. }) => task.recorded.seek(oldest),
+                // The state was replaced, or the timeline is shutting down, which ends this task soon.
+                Err(SubscriptionError::Closed | SubscriptionError::History(_)) => self.is_unsubscribed = true,
+            },
+            else => std::future::pending().await,
+        }
+    }
+
+    async fn check(&mut self, is_leader: bool) -> ControlFlow<()> {
+        if std::mem::take(&mut self.is_unsubscribed) {
+            self.task.recorded = subscribe(&self.task.replica);
+        }
+        self.task.check(&self.pool, is_leader).await;
+        ControlFlow::Continue(())
+    }
+
+    fn propose(&mut self) -> Option<CommandGroup> {
+        let task = &mut self.task;
+        let now = task.now();
+        let proposals = task.recorder.propose(now, &task.replica.state());
+        if proposals.is_empty() {
+            return None;
+        }
+        let wall = wall_clock();
+        task.stamper.set_time(wall);
+        let mut group = CommandGroup::new();
+        let is_sent = proposals.iter().map(|proposal| {
+            let received_at = earlier(wall, now.since(proposal.received_at));
+            task.push(proposal, received_at, &mut group)
+        });
+        self.is_sent = is_sent.collect();
+        Some(group)
+    }
+
+    async fn complete(&mut self, result: ProposalResult) -> ControlFlow<()> {
+        let outcomes = result.and_then(Result::ok).map(|outcomes| {
+            let mut outcomes = outcomes.into_iter();
+            let is_sent = self.is_sent.iter();
+            let outcomes = is_sent.map(|is_sent| if *is_sent { outcomes.next() } else { None });
+            outcomes.collect()
+        });
+        let now = self.task.now();
+        self.task.recorder.on_outcomes(now, outcomes);
+        ControlFlow::Continue(())
+    }
+
+    fn end_round(&mut self, is_idle: bool) -> ControlFlow<()> {
+        let recorder = &self.task.recorder;
+        *self.task.status.lock() = RecorderStatus {
+            active: recorder.active(),
+            backlog: recorder.backlog(),
+            missed: self.task.missed,
+            counters: recorder.counters(),
+        };
+        match self.is_in_pool || !is_idle || recorder.backlog().0 > 0 {
+            true => ControlFlow::Continue(()),
+            false => ControlFlow::Break(()),
+        }
+    }
 }
 
 /// Subscribes to the changes that servers record from now on.

@@ -3,6 +3,12 @@
 // Clippy allows `unwrap` only in functions with the attribute `test`, but these tests have helpers.
 #![allow(clippy::unwrap_used)]
 
+#[macro_use]
+#[path = "../../../core/source/tests/conformance/suite.rs"]
+mod suite;
+
+mod conformance;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,5 +1,7 @@
 use std::time::{Duration, Instant};
 
+use tidings_pacing::Backoff;
+
 /// First delay before failed lists are requested again. It doubles with each failure, up to the interval of the regular
 /// comparisons.
 const LIST_RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -15,7 +17,7 @@ pub(crate) struct Schedule {
     /// The last comparison, or the earliest retry after a failure.
     at: Instant,
     every: Duration,
-    retry_delay: Duration,
+    retry_delay: Backoff,
     has_failed: bool,
     /// Since when the streams are closed, or may still send their first frame.
     unsettled_since: Option<Instant>,
@@ -30,7 +32,7 @@ impl Schedule {
         Schedule {
             at: Instant::now(),
             every,
-            retry_delay: LIST_RETRY_DELAY,
+            retry_delay: Backoff::new(LIST_RETRY_DELAY, every.max(LIST_RETRY_DELAY)),
             has_failed: false,
             unsettled_since: Some(Instant::now()),
             are_lists_current: false,
@@ -48,14 +50,13 @@ impl Schedule {
         self.at = Instant::now();
         self.are_lists_current = self.unsettled_since.is_none();
         if !std::mem::take(&mut self.has_failed) {
-            self.retry_delay = LIST_RETRY_DELAY;
+            self.retry_delay.reset();
         }
     }
 
     pub(crate) fn retry(&mut self) {
         self.has_failed = true;
-        self.at = Instant::now() + self.retry_delay;
-        self.retry_delay = (self.retry_delay * 2).min(self.every.max(LIST_RETRY_DELAY));
+        self.at = Instant::now() + self.retry_delay.next_delay();
     }
 
     /// Handles that streams were closed or opened.
@@ -72,7 +73,7 @@ impl Schedule {
     /// Handles that the streams have started, or that there are none to wait for.
     pub(crate) fn settle(&mut self) {
         if self.unsettled_since.take().is_some() {
-            // Nomad responds again, so failed lists need not wait for their retry.
+            // The upstream responds again, so failed lists need not wait for their retry.
             self.at = self.at.min(Instant::now());
         }
     }

@@ -2,6 +2,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use serde_json::{Map, Value, json};
 
 /// Status of a follower, for `tidings status` and metrics. Clones share it.
 #[derive(Clone, Debug, Default)]
@@ -12,12 +13,10 @@ pub struct SharedStatus(Arc<Mutex<FollowerStatus>>);
 pub struct FollowerStatus {
     /// Whether this server follows the cluster. Only the leader does.
     pub follows: bool,
-    /// The Nomad agent whose event stream is open. Empty if there is none.
+    /// The server whose watch is open. Empty if there is none.
     pub address: String,
     /// Number of open event streams.
     pub streams: u64,
-    /// Raft index in Nomad of the last stored event.
-    pub index: u64,
     /// Events of the stream that were stored.
     pub recorded: u64,
     /// Changes that a comparison found, and that were stored.
@@ -29,30 +28,62 @@ pub struct FollowerStatus {
     /// Events that were stored without their object, because it exceeded the size limit.
     pub too_large: u64,
     /// Topics whose lists the token may not read. The follower depends on the event stream for them.
-    pub unlisted_topics: Vec<&'static str>,
+    pub unlisted_topics: Vec<String>,
     /// Namespaces with objects on the timeline that the token may no longer list. The follower does not change these objects.
     pub hidden_namespaces: Vec<String>,
     /// Followed topics whose events the token may not read, each with its namespaces unless that applies to all.
     pub unstreamed: Vec<String>,
-    /// Namespaces with an event stream of their own.
-    pub separate_namespaces: Vec<String>,
     /// Reported gaps.
     pub gaps: u64,
-    /// Comparisons of Nomad's objects with the state.
+    /// Comparisons of the upstream's objects with the state.
     pub comparisons: u64,
     /// Event streams that ended or could not be opened.
     pub streams_ended: u64,
     /// Why changes do not reach the timeline, or only some. Empty if all do.
     pub problem: String,
-    /// The causes of `problem`. Each remains until the same work succeeds.
-    pub(crate) stream_problem: String,
+    /// Why the watch fails, or lacks topics. The source sets it, and clears it when the watch works again.
+    pub stream_problem: String,
+    /// The other causes of `problem`. Each remains until the same work succeeds.
     pub(crate) list_problem: String,
     pub(crate) store_problem: String,
     /// The namespaces that the latest streams have.
-    pub(crate) streamed_namespaces: BTreeSet<String>,
+    pub streamed_namespaces: BTreeSet<String>,
+    /// The fields of `/v1/status` that only this source has.
+    pub details: Map<String, Value>,
 }
 
 impl FollowerStatus {
+    /// Sets a field of `/v1/status` that only this source has.
+    pub fn set_detail(&mut self, name: &str, value: impl Into<Value>) {
+        self.details.insert(name.to_owned(), value.into());
+    }
+
+    /// The object in `/v1/status` for the instance with this name.
+    pub(crate) fn section(self, name: &str) -> Value {
+        let unless_empty = |names: Vec<String>| (!names.is_empty()).then_some(names);
+        let mut section = json!({
+            "Name": name,
+            "Follows": self.follows,
+            "Address": self.address,
+            "Recorded": self.recorded,
+            "Reconciled": self.reconciled,
+            "Repeated": self.repeated,
+            "Refused": self.rejected,
+            "TooLarge": self.too_large,
+            "Unlisted": unless_empty(self.unlisted_topics),
+            "UnlistedNamespaces": unless_empty(self.hidden_namespaces),
+            "Unstreamed": unless_empty(self.unstreamed),
+            "Gaps": self.gaps,
+            "Comparisons": self.comparisons,
+            "StreamsEnded": self.streams_ended,
+            "Problem": (!self.problem.is_empty()).then_some(self.problem),
+        });
+        for (name, value) in self.details {
+            section[name] = value;
+        }
+        section
+    }
+
     fn current_problem(&self) -> String {
         let hidden = self.hidden_namespaces.iter().map(String::as_str);
         let lost = hidden.filter(|it| !self.streamed_namespaces.contains(*it));
@@ -84,7 +115,8 @@ impl SharedStatus {
         status
     }
 
-    pub(crate) fn update(&self, update: impl FnOnce(&mut FollowerStatus)) {
+    /// Changes the status.
+    pub fn update(&self, update: impl FnOnce(&mut FollowerStatus)) {
         update(&mut self.0.lock());
     }
 }

@@ -1,0 +1,50 @@
+//! Copies the changes of another system, the upstream, to the timeline: each exactly once, or with an event about a gap.
+//!
+//! ```text
+//!  watch ── updates ──▶ ┌──────────┐ ── propose ──▶ timeline: entries, and a record with the cursor
+//!                       │ Follower │                    │
+//!  lists ── compare ──▶ └──────────┘ ◀── outcomes ──────┘
+//! ```
+//!
+//! [`Follower`] makes the decisions, without I/O, and [`FollowerTask`] runs it on the leader. Each proposal contains events
+//! and the cursor, so the next leader continues exactly after the last stored event. A source implements three traits:
+//!
+//! | trait | describes |
+//! | --- | --- |
+//! | [`Model`] | the upstream's data: kinds, positions, and which of two versions is newer |
+//! | [`Tracker`] | what the updates of a watch mean, and how to recognize a gap or a reset; without I/O |
+//! | [`Source`] | how to watch from a cursor, and how to list |
+//!
+//! `tests/conformance/watch_source.rs` is a small, complete source, and `tests/conformance/suite.rs` has the scenarios
+//! that every source must pass.
+
+mod change;
+mod cursor;
+mod follower;
+mod gap;
+mod instances;
+mod leader_loop;
+mod listing;
+mod metrics;
+mod model;
+mod origin;
+mod scope;
+mod status;
+mod task;
+
+pub use change::{Change, ObjectName, ObjectState};
+pub use cursor::Cursor;
+pub use follower::{
+    Comparison, Continuity, Differences, Follower, FollowerState, GROUP_BYTES_MAX, KnownChange,
+    Tracker, WatchState,
+};
+pub use gap::{Gap, GapReason, Part};
+pub use instances::Instances;
+pub use leader_loop::{ProposalResult, Proposer, run_proposer};
+pub use listing::{ListedObject, Listing, Listings, MissedObject, UpstreamError};
+pub use metrics::SourceMetric;
+pub use model::{Kind, Model, Version};
+pub use origin::{Origin, known_objects};
+pub use scope::{ALL, Scope};
+pub use status::{FollowerStatus, SharedStatus};
+pub use task::{FollowerTask, ListRequest, ObjectRead, Settings, Source};

@@ -1,0 +1,36 @@
+use std::time::Duration;
+
+use tidings_event::Limits;
+use tidings_nomad_client::Config as NomadConfig;
+use tidings_source::Scope;
+
+use crate::object_kind::ObjectKind;
+
+/// Configuration of a follower.
+#[derive(Clone, Debug)]
+pub struct FollowerConfig {
+    /// Addresses and credentials of the cluster.
+    pub nomad: NomadConfig,
+    /// The followed part of the cluster.
+    pub scope: Scope,
+    /// The followed topics. Empty: all, which requires a management token if Nomad's access control is enabled.
+    pub topics: Vec<String>,
+    /// Interval of the regular comparisons.
+    pub compare_every: Duration,
+    /// This server's name.
+    pub node_name: String,
+    /// Limits for events.
+    pub limits: Limits,
+}
+
+impl FollowerConfig {
+    pub(crate) fn follows(&self, topic: &str) -> bool {
+        self.topics.is_empty() || self.topics.iter().any(|it| it == topic || it == "*")
+    }
+
+    /// The followed topics that the event stream has. Nomad rejects others unless the token is a management token.
+    pub(crate) fn stream_topics(&self) -> Vec<String> {
+        let is_streamed = |topic: &&String| ObjectKind::of(topic).is_none_or(|it| it.is_streamed);
+        self.topics.iter().filter(is_streamed).cloned().collect()
+    }
+}
