@@ -11,6 +11,7 @@
 mod payload_validators;
 mod registered_type;
 mod rule_cache;
+mod type_cache;
 
 pub use payload_validators::{InvalidPayload, PayloadValidatorCache, PayloadValidators};
 pub use registered_type::{

@@ -5,7 +5,6 @@ use std::fmt;
 use std::sync::Arc;
 
 use jsonschema::Validator;
-use parking_lot::RwLock;
 use serde_json::Value;
 use thiserror::Error;
 use tidings_event::NewEvent;
@@ -13,37 +12,20 @@ use tidings_timeline::{RecordKind, StateView};
 use tracing::warn;
 
 use crate::registered_type::{
-    RegisteredType, TypeRecord, place_or_root, registered_type_records, type_records,
+    RECORD_NAME_PREFIX, RegisteredType, place_or_root, registered_type_records, type_records,
 };
+use crate::type_cache::{CompiledTypes, TypeCache};
 
 /// Maximum length of a problem's description in characters. It may contain the whole payload.
 const PROBLEM_CHARS_MAX: usize = 300;
 
 /// The current validators. Cheap to read; only those of changed types are compiled again.
 #[derive(Debug, Default)]
-pub struct PayloadValidatorCache {
-    current: RwLock<Current>,
-}
-
-#[derive(Debug, Default)]
-struct Current {
-    /// The types in the state at the last look.
-    types: RecordKind,
-    /// The types of an agent without a state.
-    fetched: Vec<RegisteredType>,
-    validators: Arc<PayloadValidators>,
-}
+pub struct PayloadValidatorCache(TypeCache<Arc<PayloadValidators>>);
 
 /// Validators by topic and type.
 #[derive(Default)]
-pub struct PayloadValidators(BTreeMap<String, BTreeMap<String, TypeValidator>>);
-
-/// The validator of a type; `None` if its payloads are not validated.
-struct TypeValidator {
-    /// Version of the type's record; 0 if the type was fetched.
-    version: u64,
-    validator: Option<Arc<Validator>>,
-}
+pub struct PayloadValidators(BTreeMap<String, BTreeMap<String, Arc<Validator>>>);
 
 /// The payload of an event does not match its registered schema.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -64,79 +46,27 @@ pub struct InvalidPayload {
 impl PayloadValidatorCache {
     /// The validators for the types registered in this state.
     pub fn for_state(&self, view: &StateView) -> Arc<PayloadValidators> {
-        let types = registered_type_records(view);
-        let current = self.current.read();
-        if current.types == types {
-            return Arc::clone(&current.validators);
-        }
-        drop(current);
-        let mut current = self.current.write();
-        if current.types != types {
-            current.validators = Arc::new(current.validators.updated(view));
-            current.types = types;
-        }
-        Arc::clone(&current.validators)
+        let records = [registered_type_records(view), RecordKind::default()];
+        self.0
+            .for_records(records, || type_records(view, RECORD_NAME_PREFIX))
     }
 
     /// The latest validators.
     pub fn latest(&self) -> Arc<PayloadValidators> {
-        Arc::clone(&self.current.read().validators)
+        self.0.latest()
     }
 
     /// Replaces the types, for agents that get them from a server because they have no state.
-    pub fn update(&self, types: Vec<RegisteredType>) {
-        if self.current.read().fetched == types {
-            return;
-        }
-        let validators = Arc::new(PayloadValidators::of(types.clone()));
-        let mut current = self.current.write();
-        current.fetched = types;
-        current.validators = validators;
+    pub fn update(&self, types: &[RegisteredType]) {
+        self.0.update(types.iter().filter(|it| it.check).map(|it| {
+            let json = serde_json::to_vec(it).expect("all map keys are strings");
+            (&*it.topic, &*it.r#type, json.into())
+        }));
     }
 }
 
 impl PayloadValidators {
-    fn of(types: impl IntoIterator<Item = RegisteredType>) -> PayloadValidators {
-        let mut validators = PayloadValidators::default();
-        for registered in types {
-            let validator = TypeValidator {
-                version: 0,
-                validator: compile(&registered),
-            };
-            validators.insert(registered.topic, registered.r#type, validator);
-        }
-        validators
-    }
-
-    /// The validators for this state. Those of unchanged types are kept.
-    fn updated(&self, view: &StateView) -> PayloadValidators {
-        let mut validators = PayloadValidators::default();
-        for TypeRecord {
-            topic,
-            r#type,
-            record,
-        } in type_records(view)
-        {
-            let before = self.0.get(topic).and_then(|types| types.get(r#type));
-            let validator = match before {
-                Some(before) if before.version == record.version => before.validator.clone(),
-                // A type that a newer version stored in another format is not validated.
-                _ => serde_json::from_slice(&record.value)
-                    .ok()
-                    .and_then(|registered| compile(&registered)),
-            };
-            let version = record.version;
-            let validator = TypeValidator { version, validator };
-            validators.insert(topic.to_owned(), r#type.to_owned(), validator);
-        }
-        validators
-    }
-
-    fn insert(&mut self, topic: String, r#type: String, validator: TypeValidator) {
-        self.0.entry(topic).or_default().insert(r#type, validator);
-    }
-
-    /// Whether no type is registered.
+    /// Whether no payloads are validated.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -154,8 +84,7 @@ impl PayloadValidators {
 
     fn check_one(&self, event: &NewEvent<'_>) -> Result<(), InvalidPayload> {
         let of_topic = self.0.get(&*event.topic);
-        let of_type = of_topic.and_then(|types| types.get(&*event.r#type));
-        let Some(validator) = of_type.and_then(|of_type| of_type.validator.as_ref()) else {
+        let Some(validator) = of_topic.and_then(|types| types.get(&*event.r#type)) else {
             return Ok(());
         };
         let invalid_payload = |place, problem: String| InvalidPayload {
@@ -175,22 +104,32 @@ impl PayloadValidators {
     }
 }
 
-/// Compiles the validator of a type, if its payloads are validated.
-fn compile(registered: &RegisteredType) -> Option<Arc<Validator>> {
-    if !registered.check {
-        return None;
+impl CompiledTypes for Arc<PayloadValidators> {
+    type Item = Validator;
+
+    fn compile(topic: &str, r#type: &str, json: &[u8]) -> Option<Validator> {
+        // A type that a newer version stored in another format is not validated.
+        let registered = serde_json::from_slice::<RegisteredType>(json).ok();
+        let validator = registered.filter(|it| it.check)?.validator();
+        validator.unwrap_or_else(|error| {
+            // A server of another version accepted this schema.
+            warn!(
+                topic,
+                r#type,
+                reason = %error,
+                "cannot compile the schema of an event type; its payloads are not validated"
+            );
+            None
+        })
     }
-    let validator = registered.validator().unwrap_or_else(|error| {
-        // A server of another version accepted this schema.
-        warn!(
-            topic = registered.topic,
-            r#type = registered.r#type,
-            reason = %error,
-            "cannot compile the schema of an event type; its payloads are not validated"
-        );
-        None
-    });
-    validator.map(Arc::new)
+
+    fn collect(items: impl Iterator<Item = (String, String, Arc<Validator>)>) -> Self {
+        let mut all = PayloadValidators::default();
+        for (topic, r#type, validator) in items {
+            all.0.entry(topic).or_default().insert(r#type, validator);
+        }
+        Arc::new(all)
+    }
 }
 
 impl fmt::Debug for PayloadValidators {
@@ -220,6 +159,12 @@ mod tests {
         }
     }
 
+    fn validators_of(registered: RegisteredType) -> Arc<PayloadValidators> {
+        let cache = PayloadValidatorCache::default();
+        cache.update(&[registered]);
+        cache.latest()
+    }
+
     fn write(machine: &mut StateMachine, name: &str, value: Option<&[u8]>) {
         let mut group = CommandGroup::new();
         let change = RecordChange { name, cas: None };
@@ -242,7 +187,7 @@ mod tests {
             "required": ["db"],
             "properties": { "db": { "type": "string" }, "sizes": { "items": { "minimum": 1 } } },
         });
-        let validators = PayloadValidators::of([registered(schema, true)]);
+        let validators = validators_of(registered(schema, true));
         let check = |payload: &str| {
             let event = event(payload);
             validators.check(&[NewEvent::parse(&event).unwrap()])
@@ -287,9 +232,7 @@ mod tests {
             assert_eq!(is_rejected(&machine), rejected);
         }
         // Only a change of this type compiles its validator again.
-        let compiled = |validators: &PayloadValidators| {
-            Arc::clone(validators.0["Backup"]["Done"].validator.as_ref().unwrap())
-        };
+        let compiled = |validators: &PayloadValidators| Arc::clone(&validators.0["Backup"]["Done"]);
         let first = compiled(&validators.latest());
         let other = registered(schema.clone(), true).to_record().unwrap();
         write(
@@ -315,11 +258,11 @@ mod tests {
             json!({ "not": { "$ref": "#" } }),
         ] {
             let registered = registered(schema, true);
-            if registered.to_record().is_ok() {
+            let outcome = registered.to_record().map(|_| {
                 let payload = event("{}");
-                let _ = PayloadValidators::of([registered])
-                    .check(&[NewEvent::parse(&payload).unwrap()]);
-            }
+                validators_of(registered.clone()).check(&[NewEvent::parse(&payload).unwrap()])
+            });
+            eprintln!("OUTCOME {outcome:?}");
         }
     }
 }

@@ -3,10 +3,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use thiserror::Error;
 use tidings_event::{Rule, RuleError};
-use tidings_timeline::{RECORD_VALUE_BYTES_MAX, Record, RecordKind, StateView};
+use tidings_timeline::{RECORD_VALUE_BYTES_MAX, RecordKind, StateView};
+
+use crate::type_cache::TypeJson;
 
 /// Prefix of the names of records that contain types.
-const RECORD_NAME_PREFIX: &str = "catalog/";
+pub(crate) const RECORD_NAME_PREFIX: &str = "catalog/";
 
 /// Prefix of the names of records that contain the rules of types. They are apart, because earlier versions ignore a type
 /// whose record has a further field.
@@ -41,13 +43,6 @@ pub struct RegisteredType {
     /// How sentence, severity, subject and node follow from its events; `null` if it has no rules.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub rules: Value,
-}
-
-/// A record that contains a type.
-pub(crate) struct TypeRecord<'a> {
-    pub(crate) topic: &'a str,
-    pub(crate) r#type: &'a str,
-    pub(crate) record: &'a Record,
 }
 
 /// Why a type cannot be registered.
@@ -177,16 +172,14 @@ pub fn registered_types_from<'a>(
     })
 }
 
-/// The records that contain types.
-pub(crate) fn type_records(view: &StateView) -> impl Iterator<Item = TypeRecord<'_>> {
-    let records = view.records(RECORD_NAME_PREFIX);
-    records.filter_map(|(name, record)| {
-        let (topic, r#type) = name[RECORD_NAME_PREFIX.len()..].split_once(':')?;
-        Some(TypeRecord {
-            topic,
-            r#type,
-            record,
-        })
+/// The records of types, or of their rules, depending on the prefix.
+pub(crate) fn type_records<'a>(
+    view: &'a StateView,
+    prefix: &'static str,
+) -> impl Iterator<Item = TypeJson<'a>> {
+    view.records(prefix).filter_map(move |(name, record)| {
+        let (topic, r#type) = name[prefix.len()..].split_once(':')?;
+        Some((topic, r#type, record.value.clone()))
     })
 }
 

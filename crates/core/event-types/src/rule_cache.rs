@@ -1,32 +1,20 @@
 //! The rules of registered types, parsed once for each change.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use parking_lot::RwLock;
 use serde_json::Value;
 use tidings_event::{CurrentRules, Rule, Rules};
-use tidings_timeline::{RecordKind, StateView};
+use tidings_timeline::StateView;
 use tracing::warn;
 
 use crate::registered_type::{
-    RULES_NAME_PREFIX, RegisteredType, registered_type_records, type_record_name,
+    RULES_NAME_PREFIX, RegisteredType, registered_type_records, type_record_name, type_records,
 };
+use crate::type_cache::{CompiledTypes, TypeCache};
 
 /// The current rules. Cheap to read; only those of changed types are parsed again.
 #[derive(Debug, Default)]
-pub struct RuleCache {
-    current: RwLock<Current>,
-}
-
-#[derive(Debug, Default)]
-struct Current {
-    /// The records of types and of their rules at the last look.
-    records: [RecordKind; 2],
-    /// By JSON text; `None` if this version cannot parse it.
-    parsed: BTreeMap<Vec<u8>, Option<Arc<Rule>>>,
-    rules: Rules,
-}
+pub struct RuleCache(TypeCache<Rules>);
 
 impl RuleCache {
     /// The built-in rules, and those of the types that are registered in this state.
@@ -35,63 +23,44 @@ impl RuleCache {
             registered_type_records(view),
             view.record_kind(RULES_NAME_PREFIX),
         ];
-        let current = self.current.read();
-        if current.records == records {
-            return current.rules.clone();
-        }
-        drop(current);
-        let mut current = self.current.write();
-        if current.records != records {
-            current.replace(
-                view.records(RULES_NAME_PREFIX)
-                    .filter_map(|(name, record)| {
-                        let (topic, r#type) = name[RULES_NAME_PREFIX.len()..].split_once(':')?;
-                        // A server of an earlier version removes a type without its rules.
-                        view.record(&type_record_name(topic, r#type))?;
-                        Some((topic, r#type, record.value.to_vec()))
-                    }),
-            );
-            current.records = records;
-        }
-        current.rules.clone()
+        self.0.for_records(records, || {
+            // A server of an earlier version removes a type without its rules.
+            type_records(view, RULES_NAME_PREFIX).filter(|(topic, r#type, _)| {
+                view.record(&type_record_name(topic, r#type)).is_some()
+            })
+        })
     }
 
     /// Replaces the types, for agents that get them from a server because they have no state.
     pub fn update(&self, types: &[RegisteredType]) {
         let types = types.iter().filter(|it| !it.rules.is_null());
-        let rules = types.map(|it| (&*it.topic, &*it.r#type, it.rules.to_string().into_bytes()));
-        self.current.write().replace(rules);
+        let rules = types.map(|it| (&*it.topic, &*it.r#type, it.rules.to_string().into()));
+        self.0.update(rules);
     }
 }
 
 /// The rules of the last [`update`](RuleCache::update).
 impl CurrentRules for RuleCache {
     fn current(&self) -> Rules {
-        self.current.read().rules.clone()
+        self.0.latest()
     }
 }
 
-impl Current {
-    /// Replaces the rules with these: topic, type and JSON text.
-    fn replace<'a>(&mut self, rules: impl Iterator<Item = (&'a str, &'a str, Vec<u8>)>) {
-        let before = std::mem::take(&mut self.parsed);
-        let rules = rules.filter_map(|(topic, r#type, json)| {
-            let known = before.get(&json).cloned();
-            let rule = known.unwrap_or_else(|| parse(topic, r#type, &json));
-            self.parsed.insert(json, rule.clone());
-            Some((topic.to_owned(), r#type.to_owned(), rule?))
-        });
-        self.rules = Rules::with_registered(rules);
-    }
-}
+impl CompiledTypes for Rules {
+    type Item = Rule;
 
-fn parse(topic: &str, r#type: &str, json: &[u8]) -> Option<Arc<Rule>> {
-    let rule = Rule::parse(&serde_json::from_slice::<Value>(json).unwrap_or_default());
-    if let Err(error) = &rule {
-        // A server of another version accepted them.
-        warn!(topic, r#type, reason = %error, "ignored the rules of an event type");
+    fn compile(topic: &str, r#type: &str, json: &[u8]) -> Option<Rule> {
+        let rule = Rule::parse(&serde_json::from_slice::<Value>(json).unwrap_or_default());
+        if let Err(error) = &rule {
+            // A server of another version accepted them.
+            warn!(topic, r#type, reason = %error, "ignored the rules of an event type");
+        }
+        rule.ok()
     }
-    rule.ok().map(Arc::new)
+
+    fn collect(rules: impl Iterator<Item = (String, String, Arc<Rule>)>) -> Rules {
+        Rules::with_registered(rules)
+    }
 }
 
 #[cfg(test)]

@@ -77,7 +77,7 @@ impl RelayCatalog {
         match fetch(upstream).await {
             Ok(types) => {
                 self.rules.update(&types);
-                self.validators.update(types);
+                self.validators.update(&types);
                 *fetched_at = Some(began);
                 true
             }
