@@ -184,7 +184,8 @@ impl<C: ServerConnector> Forwarder<C> {
         }
         add(&self.counts.renumbered, 1);
         let renews_id = rejection.code == "sender_ahead";
-        if let Err(reason) = self.spool.start_epoch(first, renews_id).await {
+        if let Err(error) = self.spool.start_epoch(first, renews_id).await {
+            let reason = error.to_string();
             tracing::error!(reason, "cannot write a new epoch to the spool");
             tokio::time::sleep(RETRY_DELAY_LONG).await;
         }
@@ -304,7 +305,7 @@ impl<C: ServerConnector> Forwarder<C> {
         self.spool
             .append_rejected(format!("{rejected}\n"))
             .await
-            .map_err(EpochEnd::SpoolFailed)
+            .map_err(|error| EpochEnd::SpoolFailed(error.to_string()))
     }
 }
 

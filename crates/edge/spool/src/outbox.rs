@@ -112,10 +112,9 @@ impl Outbox {
                 return Ok(answers);
             }
             let last = first + count as u64 - 1;
-            spool
-                .flush(last)
-                .await
-                .map_err(|reason| OutcomeUnknown { reason })?;
+            spool.flush(last).await.map_err(|error| OutcomeUnknown {
+                reason: error.to_string(),
+            })?;
             let mut received = spool.end_wait(first);
             if received.is_empty()
                 && let Ok(all) = answers.try_recv()

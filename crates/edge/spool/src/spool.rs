@@ -27,7 +27,7 @@ use crate::connector::SequenceStart;
 use crate::directory::{self, Recovered, SpoolDirectory, SpoolError};
 use crate::queue::{Queue, RecordLocation};
 use crate::sender::{self, Epoch, Sender};
-use crate::writer::{DiskState, Writer, WriterCommand};
+use crate::writer::{DiskState, Writer, WriterCommand, WriterError};
 
 /// The spool of an agent. Clones share their state.
 #[derive(Clone)]
@@ -199,7 +199,7 @@ impl Spool {
     }
 
     /// Waits until every record up to `position` is durable.
-    pub(crate) async fn flush(&self, position: u64) -> Result<(), String> {
+    pub(crate) async fn flush(&self, position: u64) -> Result<(), WriterError> {
         let mut disk = self.inner.disk.clone();
         let _ = self.inner.commands.send(WriterCommand::Flush);
         loop {
@@ -209,11 +209,11 @@ impl Spool {
                     return Ok(());
                 }
                 if let Some(reason) = &disk.write_error {
-                    return Err(reason.clone());
+                    return Err(io::Error::other(reason.clone()).into());
                 }
             }
             if disk.changed().await.is_err() {
-                return Err(String::from("the agent is stopping"));
+                return Err(WriterError::Stopped);
             }
         }
     }
@@ -281,7 +281,7 @@ impl Spool {
     }
 
     /// Starts a new epoch at a position, under a new sender ID if `renews_id`. The epoch is durable before it is used.
-    pub(crate) async fn start_epoch(&self, first: u64, renews_id: bool) -> Result<(), String> {
+    pub(crate) async fn start_epoch(&self, first: u64, renews_id: bool) -> Result<(), WriterError> {
         // Only the forwarder changes the sender, one change at a time.
         let mut sender = self.inner.queue.lock().sender().clone();
         if renews_id {
@@ -291,21 +291,17 @@ impl Spool {
         let (result, written) = oneshot::channel();
         let write = WriterCommand::WriteSender(sender.clone(), result);
         let _ = self.inner.commands.send(write);
-        written
-            .await
-            .unwrap_or_else(|_| Err(String::from("the agent is stopping")))?;
+        written.await.map_err(|_| WriterError::Stopped)??;
         self.inner.queue.lock().set_sender(sender);
         Ok(())
     }
 
     /// Appends a line to the file of rejected transactions, durably.
-    pub(crate) async fn append_rejected(&self, line: String) -> Result<(), String> {
+    pub(crate) async fn append_rejected(&self, line: String) -> Result<(), WriterError> {
         let (result, written) = oneshot::channel();
         let append = WriterCommand::AppendRejected(line, result);
         let _ = self.inner.commands.send(append);
-        written
-            .await
-            .unwrap_or_else(|_| Err(String::from("the agent is stopping")))
+        Ok(written.await.map_err(|_| WriterError::Stopped)??)
     }
 
     pub(crate) fn status(&self) -> SpoolStatus {

@@ -1,5 +1,6 @@
 //! Writes the spool directory, on a thread that may block on the disk.
 
+use std::io;
 use std::sync::Weak;
 use std::time::Duration;
 
@@ -29,13 +30,24 @@ pub(crate) struct DiskState {
     pub(crate) write_error: Option<String>,
 }
 
-/// Requests to the writer. Each `oneshot` returns the result, with a sentence for an error.
+/// Why the writer has not completed a request.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum WriterError {
+    /// A write failed. A later one may succeed.
+    #[error(transparent)]
+    Disk(#[from] io::Error),
+    /// The writer has ended.
+    #[error("the agent is stopping")]
+    Stopped,
+}
+
+/// Requests to the writer. Each `oneshot` returns the result.
 pub(crate) enum WriterCommand {
     /// Appends lines, the first of which has this position.
     Append(u64, Vec<Bytes>),
     Flush,
-    WriteSender(Sender, oneshot::Sender<Result<(), String>>),
-    AppendRejected(String, oneshot::Sender<Result<(), String>>),
+    WriteSender(Sender, oneshot::Sender<io::Result<()>>),
+    AppendRejected(String, oneshot::Sender<io::Result<()>>),
     Stop,
 }
 
@@ -129,11 +141,10 @@ impl Writer {
                 if written.is_ok() {
                     self.unwritten_sender = None;
                 }
-                let _ = result.send(written.map_err(|error| error.to_string()));
+                let _ = result.send(written);
             }
             WriterCommand::AppendRejected(line, result) => {
-                let appended = self.directory.append_rejected(&line);
-                let _ = result.send(appended.map_err(|error| error.to_string()));
+                let _ = result.send(self.directory.append_rejected(&line));
             }
             WriterCommand::Stop => {
                 self.is_flush_requested = true;

@@ -73,7 +73,7 @@ impl RemovalDetector {
             let answers = join_all(others.iter().map(|&id| self.request_membership(id))).await;
             if answers
                 .into_iter()
-                .any(|membership| membership == Ok(MembershipResponse::Removed))
+                .any(|membership| matches!(membership, Ok(MembershipResponse::Removed)))
             {
                 if was_admitted {
                     self.stop().await;
@@ -84,16 +84,13 @@ impl RemovalDetector {
         }
     }
 
-    async fn request_membership(&self, id: u64) -> Result<MembershipResponse, String> {
-        let response = async {
-            let connection = self.links.to(id).urgent.connection().await?;
-            connection.require_version(VERSION_MEMBERS)?;
-            let kinds = (kind::MEMBERSHIP, kind::MEMBERSHIP_RESPONSE);
-            connection
-                .call(kinds, &MembershipRequest {}, ANSWER_WAIT_MAX)
-                .await
-        };
-        response.await.map_err(|error: CallError| error.to_string())
+    async fn request_membership(&self, id: u64) -> Result<MembershipResponse, CallError> {
+        let connection = self.links.to(id).urgent.connection().await?;
+        connection.require_version(VERSION_MEMBERS)?;
+        let kinds = (kind::MEMBERSHIP, kind::MEMBERSHIP_RESPONSE);
+        connection
+            .call(kinds, &MembershipRequest {}, ANSWER_WAIT_MAX)
+            .await
     }
 
     /// Whether this server's admission is committed in its log. The log may have lost the admission since it
