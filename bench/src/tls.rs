@@ -149,6 +149,7 @@ mod tests {
                 .poll(Duration::from_secs(1), &mut received)
                 .unwrap();
         }
+        assert_eq!(received.0, BYTES);
         drop(event_loop);
         server.join().unwrap();
     }

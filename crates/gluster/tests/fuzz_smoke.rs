@@ -1,6 +1,9 @@
 //! Short runs of this crate's fuzz targets, on a stable compiler.
 
+use std::time::Duration;
+
 use proptest::prelude::*;
+use rustix::time::{ClockId, clock_gettime};
 use tidings_gluster::fuzzing::{gluster_datagram, gluster_text_line};
 
 /// Generates texts from pieces with a meaning for the parsers, mixed with random bytes.
@@ -59,17 +62,33 @@ proptest! {
     }
 }
 
+/// The processor time that checking this datagram takes. Other processes barely affect it.
+fn cpu_time(head: &str, piece: &str, bytes: usize) -> Duration {
+    let datagram = head.bytes().chain(piece.bytes().cycle());
+    let datagram: Vec<u8> = datagram.take(bytes).collect();
+    let now = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).expect("it is positive");
+    let start = now();
+    gluster_datagram(&datagram);
+    now() - start
+}
+
 #[test]
 fn longest_datagrams_are_parsed_in_linear_time() {
-    // With quadratic time, this test would take minutes.
+    const BYTES_MAX: usize = 65_507;
+    // 32 times the bytes take 32 times as long in linear time, and 1,024 times as long in quadratic time.
+    const RATIO_MAX: f64 = 128.0;
     for piece in [
         ";", "=", ";=", ";a", "name=;", ";a=b=", ",", " ", "\0", "\0 ",
     ] {
-        let mut datagram = b"1 6 name=".to_vec();
-        datagram.extend(piece.bytes().cycle().take(65_507 - datagram.len()));
-        gluster_datagram(&datagram);
-        datagram[2] = b'9'; // An event type with other attributes.
-        gluster_datagram(&datagram);
-        gluster_datagram(&[b"1 999", &datagram[3..65_505]].concat());
+        // Two event types with different attributes, and an unknown one.
+        for head in ["1 6 name=", "1 9 name=", "1 999 name="] {
+            let ratio = || {
+                let long = cpu_time(head, piece, BYTES_MAX);
+                long.div_duration_f64(cpu_time(head, piece, BYTES_MAX / 32))
+            };
+            // A single measurement can be an outlier.
+            let is_linear = (0..3).any(|_| ratio() < RATIO_MAX);
+            assert!(is_linear, "{head}{piece:?}…: {:.0} times as long", ratio());
+        }
     }
 }

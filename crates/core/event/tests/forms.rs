@@ -1014,6 +1014,7 @@ proptest! {
         near.truncate(cut.max(1));
         let at = flip % near.len();
         near[at] ^= 1 << (flip % 8);
+        assert!(NewEvent::parse(&bytes).is_err() && from_cloudevent(&bytes).is_err());
         for bytes in [bytes, near] {
             let _ = NewEvent::parse(&bytes);
             let _ = NewEvent::parse_line(&bytes, &Limits::default());

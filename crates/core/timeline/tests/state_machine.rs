@@ -637,14 +637,18 @@ proptest! {
 
     /// Applying arbitrary bytes never panics.
     #[test]
-    fn g9_arbitrary_batches_never_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200), tag in 0..12_u8) {
+    fn g9_arbitrary_batches_have_the_same_result_on_all_servers(bytes in proptest::collection::vec(any::<u8>(), 0..200), tag in 0..12_u8) {
         let mut batch = vec![1, 0, 0, 0, 0, 0, 0, 0, 0, tag];
         batch.extend_from_slice(&(bytes.len() as u32).to_le_bytes());
         batch.extend_from_slice(&bytes);
         for bytes in [bytes, batch] {
             if let Ok(batch) = Batch::decode(bytes.into()) {
-                let mut machine = StateMachine::new(Settings::default());
-                let _ = machine.apply(&batch);
+                let [first, second] = [(); 2].map(|()| {
+                    let mut machine = StateMachine::new(Settings::default());
+                    let outcomes = machine.apply(&batch).ok()?.outcomes;
+                    Some((outcomes, machine.snapshot()))
+                });
+                assert_eq!(first, second);
             }
         }
     }

@@ -307,7 +307,7 @@ async fn damaged_snapshot_creates_no_cluster() {
 
 proptest! {
     #[test]
-    fn snapshot_inspection_never_panics(
+    fn arbitrary_bytes_are_no_snapshot_file(
         bytes in proptest::collection::vec(any::<u8>(), 0..400),
         begins_well in any::<bool>(),
     ) {
@@ -316,6 +316,6 @@ proptest! {
             bytes[..9].copy_from_slice(b"tdgarch1\x01");
         }
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-        let _ = runtime.block_on(snapshot_inspect(&bytes[..]));
+        proptest::prop_assert!(runtime.block_on(snapshot_inspect(&bytes[..])).is_err());
     }
 }

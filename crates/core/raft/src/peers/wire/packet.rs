@@ -523,7 +523,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn arbitrary_bytes_never_panic(
+        fn arbitrary_bytes_are_no_packet(
             bytes in proptest::collection::vec(any::<u8>(), 0..200),
             begins_well in any::<bool>(),
         ) {
@@ -532,7 +532,11 @@ mod tests {
                 bytes[..3].copy_from_slice(b"td\x01");
             }
             let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-            let _ = runtime.block_on(read(&bytes));
+            let packet = runtime.block_on(read(&bytes));
+            match bytes.is_empty() {
+                true => prop_assert!(matches!(packet, Ok(None)), "{:?}", packet),
+                false => prop_assert!(packet.is_err(), "{:?}", packet),
+            }
         }
     }
 }

@@ -485,8 +485,13 @@ mod tests {
 
         #[test]
         fn g9_arbitrary_bytes_are_skipped_or_rejected(bytes: Vec<u8>) {
-            let _ = reader(&bytes).skip();
-            let _ = reader(&bytes).raw();
+            let mut skipping = reader(&bytes);
+            let skipped = skipping.skip().map(|()| skipping.rest().len());
+            // Skipping a string ends where reading it ends.
+            let mut reading = reader(&bytes);
+            if reading.raw().is_ok() {
+                assert_eq!(skipped, Ok(reading.rest().len()));
+            }
             let _ = reader(&bytes).pairs("pairs", 9, |reader| reader.float());
         }
     }
