@@ -1,4 +1,4 @@
-//! Measures the performance of log collection: `cargo run --release -p tidings-logs --example figures`.
+//! Measures the performance of log collection: `cargo run --release -p tidings-logs --example collection_speed`.
 //!
 //! The simulated Nomad agent runs in a separate process, so that the measured memory excludes it.
 
