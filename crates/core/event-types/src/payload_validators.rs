@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn self_referencing_schemas_do_not_panic() {
+    fn self_referencing_schemas_accept_payloads() {
         for schema in [
             json!({ "$ref": "#" }),
             json!({ "allOf": [{ "$ref": "#" }] }),
@@ -258,11 +258,10 @@ mod tests {
             json!({ "not": { "$ref": "#" } }),
         ] {
             let registered = registered(schema, true);
-            let outcome = registered.to_record().map(|_| {
-                let payload = event("{}");
-                validators_of(registered.clone()).check(&[NewEvent::parse(&payload).unwrap()])
-            });
-            eprintln!("OUTCOME {outcome:?}");
+            registered.to_record().unwrap();
+            let payload = event("{}");
+            let checked = validators_of(registered).check(&[NewEvent::parse(&payload).unwrap()]);
+            assert_eq!(checked, Ok(()));
         }
     }
 }
