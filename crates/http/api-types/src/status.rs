@@ -27,6 +27,7 @@ pub struct AgentStatus {
     /// Why the agent is not ready; null while it is.
     #[serde(default, deserialize_with = "present")]
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(extend("type" = ["string", "null"])))]
     pub not_ready: Option<Option<String>>,
     /// Time since the agent's start.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -45,10 +46,12 @@ pub struct AgentStatus {
     /// Of a server: the leader's name, if known.
     #[serde(default, deserialize_with = "present")]
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(extend("type" = ["string", "null"])))]
     pub leader: Option<Option<String>>,
     /// Of a server: time since its last contact with the leader.
     #[serde(default, deserialize_with = "present")]
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(extend("type" = ["integer", "null"])))]
     pub last_contact_ms: Option<Option<u64>>,
     /// Of a server: all servers. Needs the right `servers`.
     #[serde(skip_serializing_if = "Option::is_none")]
