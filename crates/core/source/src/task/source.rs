@@ -22,7 +22,8 @@ pub trait Source: Clone + Send + Sync + 'static {
 
     /// The result of [`source_metrics`](crate::source_metrics).
     const METRICS: &'static [SourceMetric];
-    /// Delay between the lists and the comparison, so that the watch can deliver recent changes first.
+    /// Delay between the lists and the comparison, so that the watch can deliver recent changes first. Zero for a
+    /// source that closes the watch of a kind while it lists that kind.
     const WATCH_LAG: Duration;
 
     /// The settings that every source has.

@@ -140,6 +140,14 @@ impl<'a, S: Source> Term<'a, S> {
         });
     }
 
+    fn handle_response(&mut self, response: Response<S::Model>) {
+        match response {
+            Response::Lists(Ok(lists)) => self.handle_lists(lists),
+            Response::Lists(Err(error)) => self.handle_error(&error),
+            Response::Objects(read) => self.handle_objects(read),
+        }
+    }
+
     fn handle_lists(&mut self, mut lists: Listings<S::Model>) {
         if self.follower.tracker.is_watch_behind(&lists) {
             self.schedule.outdate_lists();
@@ -240,11 +248,7 @@ impl<S: Source> Proposer for Term<'_, S> {
                 let _ = queued.send(());
             }
             // Wait for a pending proposal, because the comparison needs its outcome in the state.
-            Some(Ok(response)) = self.requests.join_next(), if is_idle => match response {
-                Response::Lists(Ok(lists)) => self.handle_lists(lists),
-                Response::Lists(Err(error)) => self.handle_error(&error),
-                Response::Objects(read) => self.handle_objects(read),
-            },
+            Some(Ok(response)) = self.requests.join_next(), if is_idle => self.handle_response(response),
         }
     }
 
@@ -281,6 +285,13 @@ impl<S: Source> Proposer for Term<'_, S> {
             Some(Ok(outcomes)) => {
                 self.status.update(|it| it.store_problem.clear());
                 self.follower.complete_proposal(Some(outcomes));
+                // Under load, the next proposal follows at once. Lists wait for a pause only if they can overtake the watch.
+                if S::WATCH_LAG.is_zero()
+                    && !self.follower.is_replaced()
+                    && let Some(Ok(response)) = self.requests.try_join_next()
+                {
+                    self.handle_response(response);
+                }
             }
             Some(Err(ProposeError::Unknown { .. } | ProposeError::Stopped { .. })) | None => {
                 return ControlFlow::Break(());

@@ -174,6 +174,23 @@ async fn forbidden_kind_does_not_stop_the_others() {
 }
 
 #[tokio::test]
+async fn lists_are_compared_while_another_kind_changes_without_a_pause() {
+    let (server, timeline) = (ApiServer::default(), Timeline::open().await);
+    server.change(|it| it.forbidden_kind = "Job");
+    let follower = timeline.follow(&server.instances(OFTEN)).await;
+    until("a watch of the other kind", || {
+        // Each change of one object needs a proposal of its own, so the queue is never empty.
+        (0..50).for_each(|number| server.put("default", "busy", number));
+        let status = follower.status().read();
+        if status.recorded > 0 {
+            server.change(|it| it.forbidden_kind = "");
+        }
+        status.streams == 2
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn named_instances_have_their_own_namespaces_status_and_metrics() {
     let timeline = Timeline::open().await;
     let sources = [("berlin", 1), ("paris", 2)].map(|(name, objects)| {
