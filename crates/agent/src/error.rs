@@ -157,12 +157,16 @@ pub enum StartError {
         #[source]
         source: Box<tidings_gluster::BindError>,
     },
-    /// The configuration for Nomad is invalid.
-    #[error("cannot follow Nomad; see [nomad] in the configuration")]
-    Nomad {
+    /// The configuration of a source is invalid.
+    #[error("cannot follow {name}; see [{section}] in the configuration")]
+    Source {
+        /// The name of the source.
+        name: &'static str,
+        /// The name of its section.
+        section: &'static str,
         /// The reason.
         #[source]
-        source: Box<tidings_nomad_client::Error>,
+        source: Box<dyn std::error::Error + Send + Sync>,
     },
     /// The configuration for the logs of Nomad tasks is invalid.
     #[error("cannot collect the logs of Nomad tasks with {}, see nomad.task_logs: {reason}", path.display())]

@@ -28,8 +28,8 @@ use crate::role_choice::is_relay;
 use crate::roles::join_report::{JoinReport, check_servers};
 use crate::roles::known_servers::{KnownServers, MemberTrust};
 use crate::roles::{Role, RolePorts};
+use crate::sources::followers::Followers;
 use crate::sources::gluster::{GlusterReceiver, GlusterServerId, RunningReceiver};
-use crate::sources::nomad::NomadFollowers;
 use crate::sources::sockets::{EventsSockets, RunningSockets};
 use crate::sources::task_logs::TaskLogs;
 use crate::sources::timeline_sink::TimelineSink;
@@ -51,7 +51,7 @@ pub(crate) struct BoundSubsystems {
     sockets: EventsSockets,
     gluster_server: Arc<GlusterServerId>,
     gluster: Option<GlusterReceiver>,
-    nomad: Option<NomadFollowers>,
+    followers: Vec<Arc<Followers>>,
     task_logs: Option<TaskLogs>,
     join_report: Arc<JoinReport>,
     /// Checks the configured servers if there is no pool.
@@ -68,7 +68,7 @@ pub(crate) struct RunningSubsystems {
     indexer: Option<Indexer>,
     delivery: Option<Delivery>,
     counters: Option<CounterTask>,
-    nomad: Vec<FollowerTask>,
+    followers: Vec<FollowerTask>,
     task_logs: Option<TaskLogs>,
     join_check: Option<AbortOnDropHandle<()>>,
     /// Keeps the payload validators of a relay up to date.
@@ -149,7 +149,7 @@ impl BoundSubsystems {
             if let Some(gluster) = &gluster {
                 listening.gluster = gluster.addresses();
             }
-            let nomad = NomadFollowers::new(config)?;
+            let followers = Followers::of_all_sources(config)?;
             let task_logs = TaskLogs::start(config, role.backend())?;
             let http_listener = port.listen().map_err(unbound)?;
             let listening_file = ListeningFile::write(data_dir, &listening).map_err(|source| {
@@ -169,7 +169,7 @@ impl BoundSubsystems {
                 sockets,
                 gluster_server,
                 gluster,
-                nomad,
+                followers,
                 task_logs,
                 join_report,
                 join_check,
@@ -199,8 +199,8 @@ impl BoundSubsystems {
         if let Some(gluster) = &self.gluster {
             shared = shared.with_status_source(gluster.status_source());
         }
-        if let Some(nomad) = &self.nomad {
-            shared = shared.with_status_source(nomad.status_source());
+        for followers in &self.followers {
+            shared = shared.with_status_source(followers.clone());
         }
         let (http_tls, peers_tls) = (self.http_tls, self.role.tls());
         let certificates = PresentedCertificates::new(config, http_tls.as_ref(), peers_tls);
@@ -244,6 +244,7 @@ impl BoundSubsystems {
         let sink = TimelineSink::new(backend.clone(), payload_validators, self.gluster_server);
         let sink: Arc<dyn EventSink> = Arc::new(sink);
         let replica = self.role.replica();
+        let followers = self.followers.iter();
         let pool_node = self.pool.as_ref().map(PoolMember::node);
         Ok(RunningSubsystems {
             http,
@@ -258,9 +259,7 @@ impl BoundSubsystems {
                 Delivery::start_with_rules(replica, wiring::delivery_config(config), rules)
             }),
             counters,
-            nomad: self
-                .nomad
-                .map_or_else(Vec::new, |nomad| nomad.start(replica)),
+            followers: followers.flat_map(|it| it.start(replica)).collect(),
             task_logs: self.task_logs,
             join_check: self.join_check,
             validator_updates,
@@ -279,8 +278,8 @@ impl RunningSubsystems {
         if let Some(delivery) = self.delivery {
             delivery.stop().await;
         }
-        for source in self.nomad {
-            source.stop().await;
+        for follower in self.followers {
+            follower.stop().await;
         }
         if let Some(task_logs) = self.task_logs {
             task_logs.stop().await;

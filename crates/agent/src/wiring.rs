@@ -6,15 +6,14 @@ use std::time::{Duration, SystemTime};
 
 use tidings_api::{ApiConfig, ClientShare};
 use tidings_delivery::{AllowedNetworks, AllowedPaths, DeliveryConfig, DeliveryPolicy};
-use tidings_event::Timestamp;
+use tidings_event::{Limits, Timestamp};
 use tidings_raft::{DiskLimits, QueueLimits, ReplicaConfig, VerifyHistory};
-use tidings_source::GROUP_BYTES_MAX;
+use tidings_source::{GROUP_BYTES_MAX, Host};
 use tidings_timeline::{RetentionSettings, Settings};
 
 use crate::config::{Config, VerifyDepth};
 use crate::credentials::token::TokenText;
 use crate::process::usable_memory::usable_memory;
-use crate::sources::nomad::object_bytes_max;
 
 /// Part of the usable memory that the state may take by default. The rest is for changes of the state while a snapshot
 /// is saved, for the caches, and for the memory that an allocator cannot reuse.
@@ -40,6 +39,32 @@ pub(crate) fn state_bytes_max(config: &Config) -> u64 {
     configured.unwrap_or_else(|| usable_memory() / STATE_MEMORY_DIVISOR)
 }
 
+/// Largest object of a source that is stored completely, in bytes. A Nomad job with embedded templates has a few megabytes.
+/// This is half of the default `broker.ring_bytes` and `timeline.queue_bytes_max`.
+const OBJECT_BYTES_MAX: usize = 32 << 20;
+
+/// Largest object of a source for this configuration. `limits.transaction_bytes` does not apply, because it limits
+/// clients, which can split their data. A source cannot.
+fn object_bytes_max(config: &Config) -> usize {
+    let room = config
+        .broker
+        .ring_bytes
+        .min(config.timeline.queue_bytes_max);
+    let most = OBJECT_BYTES_MAX.min(room / 2);
+    most.max(config.limits.event.transaction_bytes)
+}
+
+/// What sources need to know about this server.
+pub(crate) fn source_host(config: &Config) -> Host {
+    Host {
+        node_name: config.node.name.clone(),
+        limits: Limits {
+            transaction_bytes: object_bytes_max(config),
+            ..config.limits.event.clone()
+        },
+    }
+}
+
 /// The configuration of the replica with this id and data directory.
 pub(crate) fn replica_config(config: &Config, data_dir: &Path, node_id: u64) -> ReplicaConfig {
     let queue = QueueLimits::default();
@@ -55,7 +80,7 @@ pub(crate) fn replica_config(config: &Config, data_dir: &Path, node_id: u64) -> 
             batch_bytes_max: config.timeline.batch_bytes_max,
             state_bytes_max: state_bytes_max(config),
             // A group must have room for the largest transaction, which is one command, and for the largest
-            // object of Nomad together with the other commands of its group.
+            // object of a source together with the other commands of its group.
             group_bytes_max: queue
                 .group_bytes_max
                 .max(config.limits.event.transaction_bytes.saturating_mul(2))

@@ -1,15 +1,10 @@
 //! Conflicts between settings whose values are valid by themselves.
 
-use crate::config::setting::setting;
-use crate::config::{Config, SerfConfig, exposure, nomad_clusters, tls_conflicts};
+use tidings_settings::Conflict;
 
-/// Settings that do not fit together.
-pub(crate) struct Conflict {
-    /// The settings involved, the most likely cause first.
-    pub(crate) settings: Vec<&'static str>,
-    /// What is wrong and what to change.
-    pub(crate) sentence: String,
-}
+use crate::config::sections::{Config, SerfConfig};
+use crate::config::setting::setting;
+use crate::config::{exposure, tls_conflicts};
 
 /// The first setting must not be larger than the second. The text is the reason.
 const SIZE_ORDER: &[(&str, &str, &str)] = &[
@@ -60,7 +55,7 @@ pub(crate) fn conflicts(config: &Config) -> Vec<Conflict> {
     found.extend(exposure::conflicts(config));
     found.extend(server_conflict(config));
     found.extend(tls_conflicts::conflicts(config));
-    found.extend(nomad_clusters::conflicts(config));
+    found.extend(config.sources().iter().flat_map(|it| it.conflicts()));
     found.extend(serf_secret_conflicts(&config.serf));
     found
 }

@@ -8,8 +8,10 @@
 
 use std::net::SocketAddr;
 
-use crate::config::conflicts::Conflict;
-use crate::config::{Config, DataDir, HttpConfig, Installation, PeersConfig, SerfConfig};
+use tidings_settings::Conflict;
+
+use crate::config::installation::Installation;
+use crate::config::sections::{Config, DataDir, HttpConfig, PeersConfig, SerfConfig};
 
 /// A port without protection that other machines can reach.
 struct OpenPort {
@@ -189,7 +191,8 @@ mod tests {
     use std::path::PathBuf;
 
     use super::*;
-    use crate::config::setting::{RawValue, setting};
+    use crate::config::setting::setting;
+    use tidings_settings::RawValue;
 
     fn config(settings: &[(&str, &str)]) -> Config {
         let mut config = Config::default();

@@ -2,19 +2,18 @@
 
 use std::path::Path;
 
+use tidings_settings::{NamedInstances, RawValue, Section, Setting};
 use toml::de::{DeTable, DeValue};
 
-use crate::config::nomad_clusters;
 use crate::config::origin::{Origin, Problem};
 use crate::config::sections::SECTIONS;
-use crate::config::setting::{RawValue, setting, settings};
+use crate::config::setting::{setting, settings};
 
 /// A setting in a configuration file.
 pub(crate) struct SettingInFile {
-    /// The name in the table of settings.
-    pub(crate) name: &'static str,
-    /// The `NAME` of the `[nomad.clusters.NAME]` that contains it.
-    pub(crate) cluster: Option<String>,
+    pub(crate) setting: &'static Setting,
+    /// The named instance whose table contains it.
+    pub(crate) instance: Option<(&'static NamedInstances, String)>,
     pub(crate) raw_value: RawValue,
     pub(crate) origin: Origin,
 }
@@ -47,16 +46,16 @@ pub(crate) fn parse(path: &Path, text: &str) -> ParsedFile {
     for (section, value) in &root {
         let name: &str = section.get_ref();
         let origin = positions.at(section.span().start);
-        let is_known = SECTIONS.iter().any(|section| section.name == name);
-        match value.get_ref() {
-            DeValue::Table(table) if is_known => {
-                parse_section(&positions, name, table, &mut parsed)
+        let known = SECTIONS.iter().find(|section| section.name == name);
+        match (value.get_ref(), known) {
+            (DeValue::Table(table), Some(section)) => {
+                parse_section(&positions, section, table, &mut parsed)
             }
-            DeValue::Table(_) => parsed.problems.push(origin.problem(with_suggestion(
+            (DeValue::Table(_), None) => parsed.problems.push(origin.problem(with_suggestion(
                 format!("unknown section [{name}]"),
                 similar_section(name).map(|near| format!("[{near}]")),
             ))),
-            _ if is_known => parsed.problems.push(origin.problem(format!(
+            (_, Some(_)) => parsed.problems.push(origin.problem(format!(
                 "\"{name}\" is a section: write [{name}] on a separate line, and its settings below"
             ))),
             _ => parsed.problems.push(origin.problem(with_suggestion(
@@ -70,23 +69,23 @@ pub(crate) fn parse(path: &Path, text: &str) -> ParsedFile {
 
 fn parse_section(
     positions: &Positions<'_>,
-    section: &str,
+    section: &'static Section,
     table: &DeTable<'_>,
     parsed: &mut ParsedFile,
 ) {
     for (key, value) in table {
-        let name = format!("{section}.{}", key.get_ref());
+        let name = format!("{}.{}", section.name, key.get_ref());
         let origin = positions.at(key.span().start);
-        if name == nomad_clusters::CLUSTERS
-            && let DeValue::Table(clusters) = value.get_ref()
+        if let Some(instances) = section.instances.as_ref().filter(|it| it.table == name)
+            && let DeValue::Table(tables) = value.get_ref()
         {
-            parse_clusters(positions, clusters, parsed);
+            parse_instances(positions, section, instances, tables, parsed);
             continue;
         }
         match setting(&name) {
             Some(setting) => parsed.settings.push(SettingInFile {
-                name: setting.name,
-                cluster: None,
+                setting,
+                instance: None,
                 raw_value: raw_value(value.get_ref()),
                 origin,
             }),
@@ -98,37 +97,46 @@ fn parse_section(
     }
 }
 
-/// Parses the tables `[nomad.clusters.NAME]`.
-fn parse_clusters(positions: &Positions<'_>, clusters: &DeTable<'_>, parsed: &mut ParsedFile) {
-    for (cluster, table) in clusters {
-        let (name, origin) = (cluster.get_ref(), positions.at(cluster.span().start));
-        if let Err(sentence) = nomad_clusters::check_name(name) {
+/// Parses the tables of a section's named instances.
+fn parse_instances(
+    positions: &Positions<'_>,
+    section: &Section,
+    instances: &'static NamedInstances,
+    tables: &DeTable<'_>,
+    parsed: &mut ParsedFile,
+) {
+    for (instance, table) in tables {
+        let (name, origin) = (instance.get_ref(), positions.at(instance.span().start));
+        if let Err(sentence) = instances.check_name(name) {
             parsed.problems.push(origin.problem(sentence));
             continue;
         }
+        let table_name = format!("{}.{name}", instances.table);
         let DeValue::Table(table) = table.get_ref() else {
             parsed.problems.push(origin.problem(format!(
-                "\"nomad.clusters.{name}\" is a section: write [nomad.clusters.{name}] on a separate line, \
-                 and its settings below"
+                "\"{table_name}\" is a section: write [{table_name}] on a separate line, and its settings below"
             )));
             continue;
         };
         for (key, value) in table {
-            let origin = positions.at(key.span().start);
-            let setting = nomad_clusters::cluster_settings().find(|it| it.key() == key.get_ref());
-            match setting {
-                Some(setting) => parsed.settings.push(SettingInFile {
-                    name: setting.name,
-                    cluster: Some(name.clone().into_owned()),
+            let (key, origin) = (key.get_ref(), positions.at(key.span().start));
+            if let Some(setting) = section.instance_settings().find(|it| it.key() == key) {
+                parsed.settings.push(SettingInFile {
+                    setting,
+                    instance: Some((instances, name.to_string())),
                     raw_value: raw_value(value.get_ref()),
                     origin,
-                }),
-                None => parsed.problems.push(origin.problem(format!(
-                    "unknown key \"nomad.clusters.{name}.{}\"; a cluster has the settings of [nomad] \
-                     except task_logs: see docs/configuration.md",
-                    key.get_ref()
-                ))),
+                });
+                continue;
             }
+            let except = match instances.except {
+                [] => String::new(),
+                keys => format!(" except {}", keys.join(" and ")),
+            };
+            parsed.problems.push(origin.problem(format!(
+                "unknown key \"{table_name}.{key}\"; a {} has the settings of [{}]{except}: see docs/configuration.md",
+                instances.noun, section.name
+            )));
         }
     }
 }

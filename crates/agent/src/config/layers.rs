@@ -4,11 +4,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use tidings_child_environment::CLIENT_VARIABLES;
+use tidings_settings::{NamedInstances, RawValue, Setting, Values};
 
 use crate::config::conflicts::conflicts;
-use crate::config::sections::SECTIONS;
-use crate::config::setting::{RawValue, Setting, setting, settings};
-use crate::config::{Config, DataDir, Origin, Problem, exposure, file, nomad_clusters};
+use crate::config::origin::{Origin, Problem};
+use crate::config::sections::{Config, DataDir, SECTIONS};
+use crate::config::setting::{setting, settings};
+use crate::config::{exposure, file};
 
 /// Default of `delivery.allow` with `--dev`.
 const LOOPBACK: [&str; 2] = ["127.0.0.0/8", "::1/128"];
@@ -191,12 +193,11 @@ impl Loading {
         let before = self.problems.len();
         self.problems.extend(parsed.problems);
         for it in parsed.settings {
-            match (setting(it.name), &it.cluster) {
-                (Some(setting), None) => self.set(setting, &it.raw_value, it.origin),
-                (Some(setting), Some(cluster)) => {
-                    self.set_in_cluster(cluster, setting, &it.raw_value, it.origin);
+            match it.instance {
+                None => self.set(it.setting, &it.raw_value, it.origin),
+                Some((instances, name)) => {
+                    self.set_in_instance(instances, &name, it.setting, &it.raw_value, it.origin);
                 }
-                (None, _) => {}
             }
         }
         // The parser sorts tables by name. Report the problems in the order of the file.
@@ -213,23 +214,26 @@ impl Loading {
         }
     }
 
-    /// Sets a value of `[nomad.clusters.NAME]`.
-    fn set_in_cluster(
+    /// Sets a value in the table of a named instance.
+    fn set_in_instance(
         &mut self,
-        cluster: &str,
-        setting: &'static Setting,
+        instances: &NamedInstances,
+        name: &str,
+        setting: &Setting,
         raw: &RawValue,
         origin: Origin,
     ) {
-        match nomad_clusters::parse(&mut self.config, cluster, setting, raw) {
+        let full_name = instances.full_name(name, setting);
+        match instances.field.parse(&mut self.config, name, setting, raw) {
             Ok(()) => {
-                self.origins
-                    .insert(nomad_clusters::full_name(cluster, setting), origin.clone());
-                // A conflict between clusters is reported at the last one.
-                self.origins
-                    .insert(nomad_clusters::CLUSTERS.to_owned(), origin);
+                self.origins.insert(full_name, origin.clone());
+                // A conflict between instances is reported at the last one.
+                self.origins.insert(instances.table.to_owned(), origin);
             }
-            Err(sentence) => self.problems.push(origin.problem(raw.explain(sentence))),
+            Err(problem) => {
+                let sentence = raw.explain(format!("{full_name} {problem}"));
+                self.problems.push(origin.problem(sentence));
+            }
         }
     }
 
@@ -280,25 +284,41 @@ impl LoadedConfig {
             }
             let _ = writeln!(out, "[{}]", section.name);
             for setting in section.settings {
-                let origin = self.origin(setting.name);
                 let is_data_dir = setting.name == "node.data_dir";
                 if is_data_dir && self.config.node.data_dir == DataDir::Temporary {
                     let _ = writeln!(out, "# data_dir: {}", self.config.node.data_dir);
                     continue;
                 }
-                if setting.field.has_secret(&self.config) {
-                    let _ = writeln!(out, "# {}: set, but not shown ({origin})", setting.key());
-                    continue;
-                }
-                let line = format!("{} = {}", setting.key(), setting.to_toml(&self.config));
-                let _ = writeln!(out, "{line:<40} # {origin}");
+                self.explain_setting(setting, setting.name, &self.config, &mut out);
             }
-            if section.name == "nomad" {
-                let origin = |name: &str| self.origin(name).to_string();
-                out.push_str(&nomad_clusters::to_toml(&self.config, origin));
+            let Some(instances) = &section.instances else {
+                continue;
+            };
+            for (name, values) in instances.field.all(&self.config) {
+                let _ = writeln!(out, "\n[{}.{name}]", instances.table);
+                for setting in section.instance_settings() {
+                    let full_name = instances.full_name(&name, setting);
+                    self.explain_setting(setting, &full_name, &*values, &mut out);
+                }
             }
         }
         out
+    }
+
+    fn explain_setting(
+        &self,
+        setting: &Setting,
+        name: &str,
+        values: &dyn Values,
+        out: &mut String,
+    ) {
+        let (key, origin) = (setting.key(), self.origin(name));
+        if setting.field.has_secret(values) {
+            let _ = writeln!(out, "# {key}: set, but not shown ({origin})");
+        } else {
+            let line = format!("{key} = {}", setting.to_toml(values));
+            let _ = writeln!(out, "{line:<40} # {origin}");
+        }
     }
 
     /// Logs the warnings.

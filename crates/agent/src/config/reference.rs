@@ -3,8 +3,7 @@
 
 use std::fmt::Write as _;
 
-use crate::config::sections::SECTIONS;
-use crate::config::{Config, NodeConfig};
+use crate::config::sections::{Config, NodeConfig, SECTIONS};
 
 /// Width of comment lines in the sample file.
 const COMMENT_COLUMNS: usize = 88;

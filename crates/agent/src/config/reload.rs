@@ -1,9 +1,12 @@
 //! Merges a new configuration into the running one.
 
-use crate::config::Config;
+use std::collections::BTreeSet;
+
+use tidings_settings::{Section, Setting};
+
 use crate::config::conflicts::conflicts;
-use crate::config::nomad_clusters;
-use crate::config::setting::{Setting, settings};
+use crate::config::sections::{Config, SECTIONS};
+use crate::config::setting::settings;
 
 /// The running configuration with the new values that need no restart.
 #[derive(Debug)]
@@ -38,13 +41,32 @@ pub(crate) fn merge(running: &Config, wanted: &Config) -> Result<MergedConfig, S
             merged.needs_restart.push(setting.name.to_owned());
         }
     }
-    merged
-        .needs_restart
-        .extend(nomad_clusters::changed_settings(running, wanted));
+    for section in SECTIONS {
+        let changed = changed_instance_settings(section, running, wanted);
+        merged.needs_restart.extend(changed);
+    }
     match conflicts(&merged.config).first() {
         Some(conflict) => Err(conflict.sentence.clone()),
         None => Ok(merged),
     }
+}
+
+/// The full names of the settings that differ in named instances, or that of an instance which only one configuration has.
+fn changed_instance_settings(section: &Section, before: &Config, after: &Config) -> Vec<String> {
+    let Some(instances) = &section.instances else {
+        return Vec::new();
+    };
+    let (before, after) = (instances.field.all(before), instances.field.all(after));
+    let names: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
+    let changes_of = |name: &String| match (before.get(name), after.get(name)) {
+        (Some(before), Some(after)) => {
+            let settings = section.instance_settings();
+            let changed = settings.filter(|it| it.to_toml(&**before) != it.to_toml(&**after));
+            changed.map(|it| instances.full_name(name, it)).collect()
+        }
+        _ => vec![format!("{}.{name}", instances.table)],
+    };
+    names.into_iter().flat_map(changes_of).collect()
 }
 
 /// The changed settings among the limits that apply to all sources of events.
@@ -64,9 +86,9 @@ pub(crate) fn changed_event_limits(before: &Config, after: &Config) -> Vec<&'sta
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::setting::RawValue;
     use crate::config::{LogLevel, RetentionConfig};
     use std::path::PathBuf;
+    use tidings_settings::RawValue;
 
     #[test]
     fn reloadable_settings_apply_and_others_are_listed() {

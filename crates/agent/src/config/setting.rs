@@ -1,78 +1,8 @@
-//! The table of settings, and how a setting reads and writes its field of [`Config`].
-//!
-//! Configuration files, environment variables, flags, `config check`, the sample file and the reference page all
-//! use this table, so that none of them can omit a setting.
+//! Finds settings in the table of sections.
 
-use tidings_text_file::special_character;
+use tidings_settings::Setting;
 
-use crate::config::Config;
-use crate::config::formats::ValueFormat;
 use crate::config::sections::SECTIONS;
-
-/// A section of the configuration file.
-pub(crate) struct Section {
-    pub(crate) name: &'static str,
-    pub(crate) description: &'static str,
-    pub(crate) settings: &'static [Setting],
-}
-
-/// A setting of the configuration.
-pub(crate) struct Setting {
-    /// `section.key`, as in TOML.
-    pub(crate) name: &'static str,
-    /// The flag of `tidings agent` that sets it.
-    pub(crate) flag: Option<&'static str>,
-    /// Whether a reload applies a new value. Otherwise, this takes a restart.
-    pub(crate) is_reloadable: bool,
-    /// What the setting does, for operators.
-    pub(crate) description: &'static str,
-    pub(crate) field: &'static dyn ConfigField,
-}
-
-/// A field of [`Config`], and the format of its value.
-pub(crate) struct Field<T: 'static, F> {
-    /// Returns the field for writing. To read the value, this is called on a clone of the configuration, so that each
-    /// setting needs only one function.
-    at: fn(&mut Config) -> &mut T,
-    format: F,
-}
-
-/// A [`Field`] of any type.
-pub(crate) trait ConfigField: Sync {
-    /// Parses a value into the field. The error completes a sentence that begins with the setting's name.
-    fn parse(&self, config: &mut Config, raw: &RawValue) -> Result<(), String>;
-
-    /// The field's value in TOML.
-    fn to_toml(&self, config: &Config) -> String;
-
-    fn copy(&self, from: &Config, to: &mut Config);
-
-    /// The accepted values, for the reference page.
-    fn accepted_values(&self) -> String;
-
-    /// The field's value in bytes. `None` if it is not a size, or `"off"`.
-    fn bytes(&self, config: &Config) -> Option<u64>;
-
-    /// Whether the field has a value that must not be shown.
-    fn has_secret(&self, config: &Config) -> bool;
-}
-
-/// A value from a configuration file, a variable or a flag, before the setting's format is applied.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) enum RawValue {
-    /// A TOML string.
-    Text(String),
-    /// A TOML number; integers are in decimal.
-    Number(String),
-    /// A TOML boolean.
-    Boolean(bool),
-    /// A TOML array of strings.
-    Texts(Vec<String>),
-    /// Any other TOML value, by the name of its type.
-    Other(&'static str),
-    /// The text of an environment variable or a flag, which stands for a value of any type.
-    Untyped(String),
-}
 
 /// All settings, in the order of the reference page.
 pub(crate) fn settings() -> impl Iterator<Item = &'static Setting> {
@@ -84,133 +14,14 @@ pub(crate) fn setting(name: &str) -> Option<&'static Setting> {
     settings().find(|setting| setting.name == name)
 }
 
-// === impl Setting ===
-
-impl Setting {
-    /// A setting whose new value takes effect after a restart.
-    pub(crate) const fn new(
-        name: &'static str,
-        field: &'static dyn ConfigField,
-        description: &'static str,
-    ) -> Setting {
-        Setting {
-            name,
-            flag: None,
-            is_reloadable: false,
-            description,
-            field,
-        }
-    }
-
-    /// A setting whose new value takes effect after a reload.
-    pub(crate) const fn reloadable(
-        name: &'static str,
-        field: &'static dyn ConfigField,
-        description: &'static str,
-    ) -> Setting {
-        let mut setting = Setting::new(name, field, description);
-        setting.is_reloadable = true;
-        setting
-    }
-
-    /// Adds a flag of `tidings agent`.
-    pub(crate) const fn flag(mut self, flag: &'static str) -> Setting {
-        self.flag = Some(flag);
-        self
-    }
-
-    /// The name within the section.
-    pub(crate) fn key(&self) -> &'static str {
-        self.name.split_once('.').map_or(self.name, |(_, key)| key)
-    }
-
-    /// The environment variable that sets it.
-    pub(crate) fn variable(&self) -> String {
-        let name = self.name.replace('.', "_").to_ascii_uppercase();
-        format!("TIDINGS_{name}")
-    }
-
-    /// Parses a value into `config`. The error says what is wrong and what is expected.
-    pub(crate) fn parse(&self, config: &mut Config, raw: &RawValue) -> Result<(), String> {
-        let parsed = self.field.parse(config, raw);
-        parsed.map_err(|problem| format!("{} {problem}", self.name))
-    }
-
-    /// The value in TOML.
-    pub(crate) fn to_toml(&self, config: &Config) -> String {
-        self.field.to_toml(config)
-    }
-}
-
-// === impl RawValue ===
-
-impl RawValue {
-    /// Adds the cause to a sentence that rejects this value, if the user cannot see it.
-    pub(crate) fn explain(&self, sentence: String) -> String {
-        let character = match self {
-            RawValue::Text(text) | RawValue::Untyped(text) => special_character(text),
-            RawValue::Texts(texts) => special_character(&texts.concat()),
-            _ => None,
-        };
-        match character {
-            Some(character) => format!("{sentence}; the value contains {character}"),
-            None => sentence,
-        }
-    }
-}
-
-// === impl Field ===
-
-impl<T, F> Field<T, F> {
-    pub(crate) const fn new(at: fn(&mut Config) -> &mut T, format: F) -> Field<T, F> {
-        Field { at, format }
-    }
-}
-
-impl<T: Clone, F: ValueFormat<T>> ConfigField for Field<T, F> {
-    fn parse(&self, config: &mut Config, raw: &RawValue) -> Result<(), String> {
-        *(self.at)(config) = self.format.parse(raw)?;
-        Ok(())
-    }
-
-    fn to_toml(&self, config: &Config) -> String {
-        self.format.to_toml((self.at)(&mut config.clone()))
-    }
-
-    fn copy(&self, from: &Config, to: &mut Config) {
-        (self.at)(to).clone_from((self.at)(&mut from.clone()));
-    }
-
-    fn accepted_values(&self) -> String {
-        self.format.accepted_values()
-    }
-
-    fn bytes(&self, config: &Config) -> Option<u64> {
-        self.format.bytes((self.at)(&mut config.clone()))
-    }
-
-    fn has_secret(&self, config: &Config) -> bool {
-        self.format.is_secret((self.at)(&mut config.clone()))
-    }
-}
-
-// === impl RawValue ===
-
-impl RawValue {
-    /// The value as text, if it is one.
-    pub(crate) fn text(&self) -> Option<&str> {
-        match self {
-            RawValue::Text(text) | RawValue::Untyped(text) => Some(text),
-            _ => None,
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::net::SocketAddr;
 
+    use tidings_settings::RawValue;
+
     use super::*;
+    use crate::config::sections::Config;
 
     #[test]
     fn setting_names_and_variables_are_unique() {

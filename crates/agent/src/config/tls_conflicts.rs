@@ -1,7 +1,8 @@
 //! Conflicts between the settings of certificates.
 
-use crate::config::conflicts::Conflict;
-use crate::config::{Config, HttpConfig, PeersConfig};
+use tidings_settings::Conflict;
+
+use crate::config::sections::{Config, HttpConfig, PeersConfig};
 
 pub(super) fn conflicts(config: &Config) -> impl Iterator<Item = Conflict> {
     let peers = peers_conflict(&config.peers);

@@ -92,7 +92,7 @@ pub enum SecretFileError {
 pub fn check_secret_files(config: &Config) -> Result<Vec<String>, SecretFileError> {
     let mut warnings = read_serf_secrets(config)?.warnings;
     warnings.extend(read_peers_secrets(&config.peers)?.and_then(|file| file.warning));
-    warnings.extend(nomad_warnings(config));
+    warnings.extend(source_warnings(config));
     Ok(warnings)
 }
 
@@ -181,13 +181,13 @@ pub(crate) fn read_rpc_auth(config: &Config) -> Result<Option<String>, SecretFil
     }
 }
 
-/// Warnings about files with tokens for Nomad. They are read before each request, so they need not exist yet.
-pub(crate) fn nomad_warnings(config: &Config) -> Vec<String> {
-    let clusters = config.nomad.clusters.values();
-    let files = std::iter::once(&config.nomad)
-        .chain(clusters)
-        .filter_map(|cluster| cluster.token_file.as_ref());
-    let warning = |path: &PathBuf| permission_warning(path, &fs::metadata(path).ok()?);
+/// Warnings about the files with secrets of sources. These read the files themselves, which need not exist yet.
+pub(crate) fn source_warnings(config: &Config) -> Vec<String> {
+    let files = config
+        .sources()
+        .into_iter()
+        .flat_map(|it| it.secret_files());
+    let warning = |path: &Path| permission_warning(path, &fs::metadata(path).ok()?);
     files.filter_map(warning).collect()
 }
 

@@ -25,7 +25,6 @@ use crate::error_chain;
 use crate::pool::{ReloadableSettings, reloadable_settings};
 use crate::process::logging::Logging;
 use crate::roles::NewTls;
-use crate::sources::nomad::check_credentials;
 use crate::subsystems::RunningSubsystems;
 use crate::wiring;
 pub(crate) use credential_files::{Credential, CredentialFiles};
@@ -102,7 +101,12 @@ impl RunningAgent {
             None => None,
         };
         let rpc_auth = read_rpc_auth(&merged.config).map_err(|error| error_chain(&error))?;
-        check_credentials(&merged.config).map_err(|error| error_chain(&error))?;
+        let host = wiring::source_host(&merged.config);
+        for source in merged.config.sources() {
+            // The running instances read their files themselves. This only checks that they can.
+            let checked = source.instances(&host);
+            checked.map_err(|error| error_chain(&*error))?;
+        }
         merged.needs_restart.extend(self.start.changed_files());
         if role.tls().is_some() != has_peers_tls(&merged.config) {
             // Servers on one machine derive their certificates from the token, and cannot switch TLS on or off.

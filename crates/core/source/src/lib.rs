@@ -15,10 +15,13 @@
 //! | [`Tracker`] | what the updates of a watch mean, and how to recognize a gap or a reset; without I/O |
 //! | [`Source`] | how to watch from a cursor, and how to list |
 //!
+//! Its section of the configuration implements [`SourceConfig`], from which the agent gets the [`Instances`] to run.
+//!
 //! `tests/conformance/watch_source.rs` is a small, complete source, and `tests/conformance/suite.rs` has the scenarios
 //! that every source must pass.
 
 mod change;
+mod config;
 mod cursor;
 mod follower;
 mod gap;
@@ -33,6 +36,7 @@ mod status;
 mod task;
 
 pub use change::{Change, ObjectName, ObjectState};
+pub use config::{Host, SourceConfig};
 pub use cursor::Cursor;
 pub use follower::{
     Comparison, Continuity, Differences, Follower, FollowerState, GROUP_BYTES_MAX, KnownChange,

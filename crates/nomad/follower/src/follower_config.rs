@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use tidings_event::Limits;
-use tidings_nomad_client::Config as NomadConfig;
+use tidings_nomad_client::Config as ClientConfig;
 use tidings_source::Scope;
 
 use crate::object_kind::ObjectKind;
@@ -10,7 +10,7 @@ use crate::object_kind::ObjectKind;
 #[derive(Clone, Debug)]
 pub struct FollowerConfig {
     /// Addresses and credentials of the cluster.
-    pub nomad: NomadConfig,
+    pub nomad: ClientConfig,
     /// The followed part of the cluster.
     pub scope: Scope,
     /// The followed topics. Empty: all, which requires a management token if Nomad's access control is enabled.

@@ -1,6 +1,4 @@
-use crate::config::formats::Size;
-use crate::config::setting::{Field, Section, Setting};
-use crate::config::units::{GIB, MIB};
+use tidings_settings::{GIB, MIB, Section, Setting, Size};
 
 /// `[broker]`: memory for subscribers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,19 +19,22 @@ impl Default for BrokerConfig {
     }
 }
 
+type Field<T, F> = tidings_settings::Field<BrokerConfig, T, F>;
+
 pub(super) static SECTION: Section = Section {
     name: "broker",
     description: "Memory for subscribers.",
+    instances: None,
     settings: &[
         Setting::new(
             "broker.ring_bytes",
-            &Field::new(|c| &mut c.broker.ring_bytes, Size(MIB..=64 * GIB)),
+            &Field::new(|c| &mut c.ring_bytes, Size(MIB..=64 * GIB)),
             "Memory for the newest frames, shared by all subscribers. A subscriber that falls \
              further behind reads from disk until it has caught up.",
         ),
         Setting::new(
             "broker.held_bytes",
-            &Field::new(|c| &mut c.broker.held_bytes, Size(MIB..=64 * GIB)),
+            &Field::new(|c| &mut c.held_bytes, Size(MIB..=64 * GIB)),
             "Memory for history that was read from disk for slow subscribers, for all of them \
              together. Beyond it, each subscriber gets less at a time.",
         ),

@@ -1,9 +1,7 @@
 use std::path::Path;
 
 use tidings_delivery::{AllowedNetworks, OutgoingProxy};
-
-use crate::config::formats::{List, OrOff, Text, ValueFormat};
-use crate::config::setting::{Field, RawValue, Section, Setting};
+use tidings_settings::{List, OrOff, RawValue, Section, Setting, Text, ValueFormat};
 
 /// The value of `delivery.proxy` that stands for the usual variables.
 const ENVIRONMENT: &str = "environment";
@@ -98,15 +96,18 @@ fn is_domain(text: &str) -> bool {
     text == "*" || !name.is_empty() && name.bytes().all(is_name_byte)
 }
 
+type Field<T, F> = tidings_settings::Field<DeliveryConfig, T, F>;
+
 pub(super) static SECTION: Section = Section {
     name: "delivery",
     description: "What this server may access to deliver events to webhooks and other sinks: see \
                   `docs/delivery.md`.",
+    instances: None,
     settings: &[
         Setting::new(
             "delivery.allow",
             &Field::new(
-                |c| &mut c.delivery.allow,
+                |c| &mut c.allow,
                 List {
                     what: "IP addresses and networks",
                     example: "10.0.0.0/8",
@@ -121,7 +122,7 @@ pub(super) static SECTION: Section = Section {
         Setting::new(
             "delivery.exec",
             &Field::new(
-                |c| &mut c.delivery.exec,
+                |c| &mut c.exec,
                 List {
                     what: "absolute paths",
                     example: "/usr/local/lib/tidings",
@@ -134,7 +135,7 @@ pub(super) static SECTION: Section = Section {
         Setting::new(
             "delivery.files",
             &Field::new(
-                |c| &mut c.delivery.files,
+                |c| &mut c.files,
                 List {
                     what: "absolute paths",
                     example: "/var/log/tidings",
@@ -145,7 +146,7 @@ pub(super) static SECTION: Section = Section {
         ),
         Setting::new(
             "delivery.proxy",
-            &Field::new(|c| &mut c.delivery.proxy, OrOff(Proxy)),
+            &Field::new(|c| &mut c.proxy, OrOff(Proxy)),
             "HTTP proxy for webhooks and for the keys of issuers (`JwksUrl`). `\"environment\"` uses \
              the variables `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY`, also in lower \
              case. `delivery.allow` still applies to webhooks. NATS and Kafka are reached directly.",
@@ -153,7 +154,7 @@ pub(super) static SECTION: Section = Section {
         Setting::new(
             "delivery.no_proxy",
             &Field::new(
-                |c| &mut c.delivery.no_proxy,
+                |c| &mut c.no_proxy,
                 List {
                     what: "domains, IP addresses and networks",
                     example: "corp.example",
@@ -166,7 +167,7 @@ pub(super) static SECTION: Section = Section {
         Setting::new(
             "delivery.proxy_resolves",
             &Field::new(
-                |c| &mut c.delivery.proxy_resolves,
+                |c| &mut c.proxy_resolves,
                 List {
                     what: "domains",
                     example: "slack.com",

@@ -1,9 +1,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use crate::config::formats::{File, List, OrOff, Size};
-use crate::config::setting::{Field, Section, Setting};
-use crate::config::units::{GIB, MIB};
+use tidings_settings::{File, GIB, List, MIB, OrOff, Section, Setting, Size};
 
 /// `[gluster]`: events of Gluster's daemons.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,15 +30,18 @@ impl Default for GlusterConfig {
     }
 }
 
+type Field<T, F> = tidings_settings::Field<GlusterConfig, T, F>;
+
 pub(super) static SECTION: Section = Section {
     name: "gluster",
     description: "Receives the events of Gluster's daemons, in place of `glustereventsd`: see \
                   `docs/gluster.md`.",
+    instances: None,
     settings: &[
         Setting::new(
             "gluster.udp",
             &Field::new(
-                |c| &mut c.gluster.udp,
+                |c| &mut c.udp,
                 List {
                     what: "IP addresses with ports",
                     example: "0.0.0.0:55555",
@@ -55,7 +56,7 @@ pub(super) static SECTION: Section = Section {
         Setting::new(
             "gluster.udp_from",
             &Field::new(
-                |c| &mut c.gluster.udp_from,
+                |c| &mut c.udp_from,
                 List {
                     what: "IP addresses and networks",
                     example: "10.0.0.0/8",
@@ -69,13 +70,13 @@ pub(super) static SECTION: Section = Section {
         ),
         Setting::new(
             "gluster.info_file",
-            &Field::new(|c| &mut c.gluster.info_file, OrOff(File)),
+            &Field::new(|c| &mut c.info_file, OrOff(File)),
             "File in which this machine's Gluster server stores its UUID. The server's events \
              carry this UUID. The folder `peers` beside it names the other Gluster servers.",
         ),
         Setting::new(
             "gluster.waiting_bytes",
-            &Field::new(|c| &mut c.gluster.waiting_bytes, Size(MIB..=16 * GIB)),
+            &Field::new(|c| &mut c.waiting_bytes, Size(MIB..=16 * GIB)),
             "Memory for events that cannot be stored at the moment, because there is no leader \
              or the spool is full. When it is full, further events wait in the buffers of the \
              sockets; when these are full too, events are lost.",

@@ -2,11 +2,10 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::config::formats::{
-    Address, Count, File, HostNames, HostPort, List, OrAuto, OrOff, Size, Switch, TimeSpan,
+use tidings_settings::{
+    Address, Count, File, HOUR, HostNames, HostPort, KIB, List, MIB, OrAuto, OrOff, SECOND,
+    Section, Setting, Size, Switch, TIB, TimeSpan,
 };
-use crate::config::setting::{Field, Section, Setting};
-use crate::config::units::{HOUR, KIB, MIB, SECOND, TIB};
 
 /// `[http]`: the HTTP API.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -89,13 +88,16 @@ impl Default for HttpConfig {
     }
 }
 
+type Field<T, F> = tidings_settings::Field<HttpConfig, T, F>;
+
 pub(super) static SECTION: Section = Section {
     name: "http",
     description: "The HTTP API.",
+    instances: None,
     settings: &[
         Setting::new(
             "http.address",
-            &Field::new(|c| &mut c.http.address, Address),
+            &Field::new(|c| &mut c.address, Address),
             "IP address and port of the HTTP API. Port `0` picks a free port, which \
              `listening.json` in the data directory shows. If other machines can reach the \
              address, `http.token_file` or `http.insecure = true` is required.",
@@ -103,7 +105,7 @@ pub(super) static SECTION: Section = Section {
         .flag("--http"),
         Setting::new(
             "http.advertise",
-            &Field::new(|c| &mut c.http.advertise, OrOff(HostPort)),
+            &Field::new(|c| &mut c.advertise, OrOff(HostPort)),
             "Host and port at which clients reach this server. The other servers send it to \
              clients that ask for the list of servers. `\"off\"` uses `http.address`, if other \
              machines can reach it; for `0.0.0.0` and `[::]`, it uses the host of \
@@ -111,20 +113,20 @@ pub(super) static SECTION: Section = Section {
         ),
         Setting::reloadable(
             "http.token_file",
-            &Field::new(|c| &mut c.http.token_file, OrOff(File)),
+            &Field::new(|c| &mut c.token_file, OrOff(File)),
             "File with the token that every request must carry (`Authorization: Bearer …`). The \
              token has at least 16 characters; white space around it is ignored. `\"off\"` \
              requires no token.",
         ),
         Setting::new(
             "http.insecure",
-            &Field::new(|c| &mut c.http.insecure, Switch),
+            &Field::new(|c| &mut c.insecure, Switch),
             "Allows an address that other machines can reach without a token. Anyone who can \
              connect may then read and publish.",
         ),
         Setting::new(
             "http.tls_cert",
-            &Field::new(|c| &mut c.http.tls_cert, OrOff(File)),
+            &Field::new(|c| &mut c.tls_cert, OrOff(File)),
             "PEM file with the certificate of the HTTP API, followed by any intermediate \
              certificates. The API then uses TLS 1.2 or 1.3, and clients need addresses that \
              begin with `https://`. `\"off\"` uses no TLS. The agent reads the file again \
@@ -132,20 +134,20 @@ pub(super) static SECTION: Section = Section {
         ),
         Setting::new(
             "http.tls_key",
-            &Field::new(|c| &mut c.http.tls_key, OrOff(File)),
+            &Field::new(|c| &mut c.tls_key, OrOff(File)),
             "PEM file with the private key of `http.tls_cert`. `\"off\"`: the file of the \
              certificate contains it.",
         ),
         Setting::new(
             "http.tls_client_ca",
-            &Field::new(|c| &mut c.http.tls_client_ca, OrOff(File)),
+            &Field::new(|c| &mut c.tls_client_ca, OrOff(File)),
             "PEM file with the certificates of an authority. Clients then need a certificate that \
              it has signed, in addition to a token. `\"off\"` requires no certificate.",
         ),
         Setting::reloadable(
             "http.header_timeout",
             &Field::new(
-                |c| &mut c.http.header_timeout,
+                |c| &mut c.header_timeout,
                 TimeSpan(SECOND..=Duration::from_secs(300)),
             ),
             "How long a client may take to send the header of a request. Then the connection is \
@@ -153,7 +155,7 @@ pub(super) static SECTION: Section = Section {
         ),
         Setting::reloadable(
             "http.connections_max",
-            &Field::new(|c| &mut c.http.connections_max, Count(1..=1_000_000)),
+            &Field::new(|c| &mut c.connections_max, Count(1..=1_000_000)),
             "Connections open at the same time. Further ones are answered with 503 and closed. \
              Each connection needs a file descriptor; the agent raises its limit of open files \
              to the hard limit.",
@@ -161,7 +163,7 @@ pub(super) static SECTION: Section = Section {
         Setting::reloadable(
             "http.connections_per_address_max",
             &Field::new(
-                |c| &mut c.http.connections_per_address_max,
+                |c| &mut c.connections_per_address_max,
                 OrOff(OrAuto(Count(1..=1_000_000))),
             ),
             "Connections that one address may have open at the same time, so that a single client \
@@ -174,7 +176,7 @@ pub(super) static SECTION: Section = Section {
         Setting::reloadable(
             "http.requests_per_second_max",
             &Field::new(
-                |c| &mut c.http.requests_per_second_max,
+                |c| &mut c.requests_per_second_max,
                 OrOff(Count(1..=10_000_000)),
             ),
             "Requests per second of one token, or of one address if the requests have no token of \
@@ -184,7 +186,7 @@ pub(super) static SECTION: Section = Section {
         Setting::reloadable(
             "http.request_bytes_per_second_max",
             &Field::new(
-                |c| &mut c.http.request_bytes_per_second_max,
+                |c| &mut c.request_bytes_per_second_max,
                 OrOff(Size(64 * KIB..=TIB)),
             ),
             "Bytes per second in the bodies of the requests of one token or address, such as \
@@ -193,22 +195,19 @@ pub(super) static SECTION: Section = Section {
         ),
         Setting::reloadable(
             "http.write_stall",
-            &Field::new(|c| &mut c.http.write_stall, TimeSpan(SECOND..=HOUR)),
+            &Field::new(|c| &mut c.write_stall, TimeSpan(SECOND..=HOUR)),
             "How long a client may read nothing before its connection is closed. A client that \
              reads slowly is not disconnected: it continues from disk.",
         ),
         Setting::reloadable(
             "http.shutdown_grace",
-            &Field::new(
-                |c| &mut c.http.shutdown_grace,
-                TimeSpan(Duration::ZERO..=HOUR),
-            ),
+            &Field::new(|c| &mut c.shutdown_grace, TimeSpan(Duration::ZERO..=HOUR)),
             "How long running requests may continue after the agent is asked to stop. Streams \
              end immediately, after a complete line.",
         ),
         Setting::reloadable(
             "http.host_names",
-            &Field::new(|c| &mut c.http.host_names, HostNames),
+            &Field::new(|c| &mut c.host_names, HostNames),
             "Host names of this agent. If no token is set, requests for a host other than these \
              names, `localhost` or an IP address are rejected with 403. This protects the agent \
              against web pages that let their own name resolve to this machine.",
@@ -216,7 +215,7 @@ pub(super) static SECTION: Section = Section {
         Setting::reloadable(
             "http.cors_origins",
             &Field::new(
-                |c| &mut c.http.cors_origins,
+                |c| &mut c.cors_origins,
                 List {
                     what: "origins of web pages",
                     example: "https://dashboard.example",
@@ -229,7 +228,7 @@ pub(super) static SECTION: Section = Section {
         Setting::reloadable(
             "http.trusted_proxies",
             &Field::new(
-                |c| &mut c.http.trusted_proxies,
+                |c| &mut c.trusted_proxies,
                 List {
                     what: "IP addresses and networks",
                     example: "10.0.0.0/8",
@@ -242,13 +241,13 @@ pub(super) static SECTION: Section = Section {
         ),
         Setting::reloadable(
             "http.header_bytes_max",
-            &Field::new(|c| &mut c.http.header_bytes_max, Size(8 * KIB..=MIB)),
+            &Field::new(|c| &mut c.header_bytes_max, Size(8 * KIB..=MIB)),
             "Size of a request's header, including the query string. A larger one is answered \
              with 431.",
         ),
         Setting::reloadable(
             "http.http2_streams_max",
-            &Field::new(|c| &mut c.http.http2_streams_max, Count(1..=10_000)),
+            &Field::new(|c| &mut c.http2_streams_max, Count(1..=10_000)),
             "Concurrent requests on one HTTP/2 connection.",
         ),
     ],

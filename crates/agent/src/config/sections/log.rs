@@ -1,5 +1,4 @@
-use crate::config::formats::Choice;
-use crate::config::setting::{Field, Section, Setting};
+use tidings_settings::{Choice, Section, Setting};
 
 /// `[log]`: the agent's own log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,14 +42,17 @@ impl Default for LogConfig {
     }
 }
 
+type Field<T, F> = tidings_settings::Field<LogConfig, T, F>;
+
 pub(super) static SECTION: Section = Section {
     name: "log",
     description: "The agent's own log, on standard error.",
+    instances: None,
     settings: &[
         Setting::reloadable(
             "log.level",
             &Field::new(
-                |c| &mut c.log.level,
+                |c| &mut c.level,
                 Choice(&[
                     ("error", LogLevel::Error),
                     ("warn", LogLevel::Warn),
@@ -65,7 +67,7 @@ pub(super) static SECTION: Section = Section {
         Setting::new(
             "log.format",
             &Field::new(
-                |c| &mut c.log.format,
+                |c| &mut c.format,
                 Choice(&[("text", LogFormat::Text), ("json", LogFormat::Json)]),
             ),
             "`\"text\"` for people, `\"json\"` for machines: one object per line.",

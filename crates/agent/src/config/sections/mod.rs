@@ -1,4 +1,5 @@
 //! The sections of the configuration file. Each module contains a section's type, its defaults and its settings.
+//! A source that servers follow has these in its own crate.
 //!
 //! A default that another crate defines is taken from there, so that there is only one.
 
@@ -9,7 +10,6 @@ mod http;
 mod limits;
 mod log;
 mod node;
-mod nomad;
 mod peers;
 mod relay;
 mod retention;
@@ -21,7 +21,10 @@ mod store;
 mod stream;
 mod timeline;
 
-pub(super) use node::{NODE_NAME_BYTES_MAX, is_node_name_char};
+use std::any::Any;
+
+use tidings_settings::{Section, Values};
+use tidings_source::SourceConfig;
 
 pub use self::http::{HTTP_ADDRESS_DEFAULT, HttpConfig};
 pub use broker::BrokerConfig;
@@ -30,7 +33,6 @@ pub use gluster::GlusterConfig;
 pub use limits::LimitsConfig;
 pub use log::{LogConfig, LogFormat, LogLevel};
 pub use node::{DATA_DIR_DEFAULT, DataDir, NodeConfig};
-pub use nomad::NomadConfig;
 pub use peers::{PEERS_ADDRESS_DEFAULT, PeersConfig};
 pub use relay::RelayConfig;
 pub use retention::RetentionConfig;
@@ -42,26 +44,57 @@ pub use store::{StoreConfig, VerifyDepth};
 pub use stream::StreamConfig;
 pub use timeline::TimelineConfig;
 
-use crate::config::setting::Section;
+/// Defines [`Config`] and [`SECTIONS`] from one list.
+macro_rules! sections {
+    ($($name:ident: $type:ty = $section:path $(as $source:ident)?;)*) => {
+        /// The configuration of an agent, with a field for each section of the file.
+        ///
+        /// [`Layers::load`](crate::Layers::load) only returns values within the ranges of their settings.
+        #[derive(Clone, Debug, Default, PartialEq, Eq)]
+        pub struct Config {
+            $(#[doc = concat!("The section `[", stringify!($name), "]`.")] pub $name: $type,)*
+        }
 
-/// All sections, in the order of the reference page.
-pub(super) static SECTIONS: &[&Section] = &[
-    &node::SECTION,
-    &server::SECTION,
-    &peers::SECTION,
-    &serf::SECTION,
-    &relay::SECTION,
-    &spool::SECTION,
-    &socket::SECTION,
-    &gluster::SECTION,
-    &nomad::SECTION,
-    &delivery::SECTION,
-    &http::SECTION,
-    &stream::SECTION,
-    &limits::SECTION,
-    &timeline::SECTION,
-    &broker::SECTION,
-    &store::SECTION,
-    &retention::SECTION,
-    &log::SECTION,
-];
+        /// All sections, in the order of the reference page.
+        pub(super) static SECTIONS: &[&Section] = &[$(&$section),*];
+
+        impl Config {
+            /// The sections of the sources that servers follow.
+            pub(crate) fn sources(&self) -> Vec<&dyn SourceConfig> {
+                vec![$($(&self.$name as &dyn $source,)?)*]
+            }
+        }
+
+        impl Values for Config {
+            fn sections(&self) -> Vec<&dyn Any> {
+                vec![$(&self.$name),*]
+            }
+
+            fn sections_mut(&mut self) -> Vec<&mut dyn Any> {
+                vec![$(&mut self.$name),*]
+            }
+        }
+    };
+}
+
+// With `as SourceConfig`, the agent also starts, reports and stops the instances of a section.
+sections! {
+    node: NodeConfig = node::SECTION;
+    server: ServerConfig = server::SECTION;
+    peers: PeersConfig = peers::SECTION;
+    serf: SerfConfig = serf::SECTION;
+    relay: RelayConfig = relay::SECTION;
+    spool: SpoolConfig = spool::SECTION;
+    socket: SocketConfig = socket::SECTION;
+    gluster: GlusterConfig = gluster::SECTION;
+    nomad: tidings_nomad_follower::NomadConfig = tidings_nomad_follower::SECTION as SourceConfig;
+    delivery: DeliveryConfig = delivery::SECTION;
+    http: HttpConfig = http::SECTION;
+    stream: StreamConfig = stream::SECTION;
+    limits: LimitsConfig = limits::SECTION;
+    timeline: TimelineConfig = timeline::SECTION;
+    broker: BrokerConfig = broker::SECTION;
+    store: StoreConfig = store::SECTION;
+    retention: RetentionConfig = retention::SECTION;
+    log: LogConfig = log::SECTION;
+}

@@ -1,9 +1,9 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use crate::config::Installation;
-use crate::config::formats::{Directory, NodeName};
-use crate::config::setting::{Field, Section, Setting};
+use tidings_settings::{RawValue, Section, Setting, Text, ValueFormat, parse_path};
+
+use crate::config::installation::Installation;
 
 /// `[node]`: name and data directory of the agent.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub enum DataDir {
 pub const DATA_DIR_DEFAULT: &str = "/var/lib/tidings";
 
 /// Longest node name, as in Serf (`serf/config.go` NodeName).
-pub(in crate::config) const NODE_NAME_BYTES_MAX: usize = 128;
+const NODE_NAME_BYTES_MAX: usize = 128;
 
 impl Default for NodeConfig {
     fn default() -> NodeConfig {
@@ -59,7 +59,7 @@ fn host_name() -> String {
 }
 
 /// Whether a node name may contain this character.
-pub(in crate::config) fn is_node_name_char(c: char) -> bool {
+fn is_node_name_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-')
 }
 
@@ -72,20 +72,73 @@ impl fmt::Display for DataDir {
     }
 }
 
+/// The name of a node.
+struct NodeName;
+
+/// The path of a directory.
+struct Directory;
+
+impl ValueFormat<String> for NodeName {
+    fn parse(&self, raw: &RawValue) -> Result<String, String> {
+        let expected =
+            format!("it must be 1 to {NODE_NAME_BYTES_MAX} characters of A-Z a-z 0-9 . _ -");
+        let name = raw.text().ok_or_else(|| format!("is {raw}; {expected}"))?;
+        if name.is_empty() {
+            return Err(format!("is empty; {expected}"));
+        }
+        if name.len() > NODE_NAME_BYTES_MAX {
+            return Err(format!("is {} bytes long; {expected}", name.len()));
+        }
+        match name.chars().find(|c| !is_node_name_char(*c)) {
+            Some(c) => Err(format!("is {name:?}, which contains {c:?}; {expected}")),
+            None => Ok(name.to_owned()),
+        }
+    }
+
+    fn to_toml(&self, value: &String) -> String {
+        Text.to_toml(value)
+    }
+
+    fn accepted_values(&self) -> String {
+        "text".to_owned()
+    }
+}
+
+impl ValueFormat<DataDir> for Directory {
+    fn parse(&self, raw: &RawValue) -> Result<DataDir, String> {
+        parse_path(raw, "a directory, such as \"/var/lib/tidings\"").map(DataDir::At)
+    }
+
+    /// A temporary directory cannot be configured in a file: it has no TOML.
+    fn to_toml(&self, value: &DataDir) -> String {
+        match value {
+            DataDir::At(path) => Text.to_toml(&path.display().to_string()),
+            DataDir::Temporary => Text.to_toml(&String::new()),
+        }
+    }
+
+    fn accepted_values(&self) -> String {
+        "directory".to_owned()
+    }
+}
+
+type Field<T, F> = tidings_settings::Field<NodeConfig, T, F>;
+
 pub(super) static SECTION: Section = Section {
     name: "node",
     description: "Name and data directory of this agent.",
+    instances: None,
     settings: &[
         Setting::new(
             "node.name",
-            &Field::new(|c| &mut c.node.name, NodeName),
+            &Field::new(|c| &mut c.name, NodeName),
             "Name of this node. Events that are published without a `Node` get this name. 1 to \
              128 characters of `A-Z a-z 0-9 . _ -`. The default is the host's name.",
         )
         .flag("--node"),
         Setting::new(
             "node.data_dir",
-            &Field::new(|c| &mut c.node.data_dir, Directory),
+            &Field::new(|c| &mut c.data_dir, Directory),
             "Directory for all stored data. The agent creates it if it does not exist. Only one \
              agent can use a directory: a second one does not start.",
         )

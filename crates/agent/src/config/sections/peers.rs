@@ -3,10 +3,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use tidings_raft::PeersLimits;
-
-use crate::config::formats::{Address, File, HostPort, HostPorts, OrOff, Size, Switch, TimeSpan};
-use crate::config::setting::{Field, Section, Setting};
-use crate::config::units::{DAY, GIB, MIB, SECOND};
+use tidings_settings::{
+    Address, DAY, File, GIB, HostPort, HostPorts, MIB, OrOff, SECOND, Section, Setting, Size,
+    Switch, TimeSpan,
+};
 
 /// `[peers]`: connections between servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,13 +59,16 @@ impl Default for PeersConfig {
     }
 }
 
+type Field<T, F> = tidings_settings::Field<PeersConfig, T, F>;
+
 pub(super) static SECTION: Section = Section {
     name: "peers",
     description: "Connections between servers.",
+    instances: None,
     settings: &[
         Setting::new(
             "peers.address",
-            &Field::new(|c| &mut c.peers.address, Address),
+            &Field::new(|c| &mut c.address, Address),
             "IP address and port at which a server listens for other servers. Port `0` picks a \
              free port, which `listening.json` shows. If other machines can reach the address, \
              `peers.secret_file`, `peers.tls_cert` or `peers.insecure = true` is required.",
@@ -73,14 +76,14 @@ pub(super) static SECTION: Section = Section {
         .flag("--peer"),
         Setting::new(
             "peers.advertise",
-            &Field::new(|c| &mut c.peers.advertise, OrOff(HostPort)),
+            &Field::new(|c| &mut c.advertise, OrOff(HostPort)),
             "Host and port at which other servers reach `peers.address`, if they differ from the \
              address itself. Required if the address is `0.0.0.0` or `[::]`. Port `0` stands for \
              the port that the server listens on.",
         ),
         Setting::new(
             "peers.join",
-            &Field::new(|c| &mut c.peers.join, HostPorts),
+            &Field::new(|c| &mut c.join, HostPorts),
             "Addresses of members of the pool (`serf.bind`) or of servers (`peers.address`). One \
              is enough, because it knows the others. The list may contain this agent's own \
              address. Host names are resolved again whenever a member or a server is missing.",
@@ -88,7 +91,7 @@ pub(super) static SECTION: Section = Section {
         .flag("--join"),
         Setting::new(
             "peers.secret_file",
-            &Field::new(|c| &mut c.peers.secret_file, OrOff(File)),
+            &Field::new(|c| &mut c.secret_file, OrOff(File)),
             "File with a secret of at least 16 characters, the same on all servers of the cluster. \
              Servers then connect with TLS 1.3, and only accept others that know the secret. \
              Agents that find servers through their peer addresses need it too. Create it with \
@@ -99,7 +102,7 @@ pub(super) static SECTION: Section = Section {
         ),
         Setting::new(
             "peers.tls_cert",
-            &Field::new(|c| &mut c.peers.tls_cert, OrOff(File)),
+            &Field::new(|c| &mut c.tls_cert, OrOff(File)),
             "PEM file with this server's certificate, followed by any intermediate certificates. \
              If this setting, `peers.tls_key` and `peers.tls_ca` are set, servers connect with \
              mutual TLS 1.3. The certificate must allow both *server authentication* and *client \
@@ -108,25 +111,25 @@ pub(super) static SECTION: Section = Section {
         ),
         Setting::new(
             "peers.tls_key",
-            &Field::new(|c| &mut c.peers.tls_key, OrOff(File)),
+            &Field::new(|c| &mut c.tls_key, OrOff(File)),
             "PEM file with the private key of `peers.tls_cert`.",
         ),
         Setting::new(
             "peers.tls_ca",
-            &Field::new(|c| &mut c.peers.tls_ca, OrOff(File)),
+            &Field::new(|c| &mut c.tls_ca, OrOff(File)),
             "PEM file with the certificates of the authority that signs for the servers of this \
              cluster. Use an authority that signs for nothing else: anyone with a certificate \
              from it can act as a server.",
         ),
         Setting::new(
             "peers.insecure",
-            &Field::new(|c| &mut c.peers.insecure, Switch),
+            &Field::new(|c| &mut c.insecure, Switch),
             "Allows an address that other machines can reach without protection. Anyone who can \
              connect may then join the cluster, read everything and write anything.",
         ),
         Setting::new(
             "peers.buffered_bytes",
-            &Field::new(|c| &mut c.peers.buffered_bytes, Size(64 * MIB..=64 * GIB)),
+            &Field::new(|c| &mut c.buffered_bytes, Size(64 * MIB..=64 * GIB)),
             "Memory for messages from other servers that are being received or processed, for \
              all connections together. Beyond it, the server closes the connection with an \
              error, and the other server connects again. Votes, heartbeats and single events \
@@ -135,7 +138,7 @@ pub(super) static SECTION: Section = Section {
         ),
         Setting::new(
             "peers.clock_skew",
-            &Field::new(|c| &mut c.peers.clock_skew, TimeSpan(SECOND..=DAY)),
+            &Field::new(|c| &mut c.clock_skew, TimeSpan(SECOND..=DAY)),
             "Largest difference between the clocks of a server and the leader. A server that \
              exceeds it cannot join. If a server exceeds it later, the log contains a warning. \
              The metric `tidings_server_clock_skew_milliseconds` shows the difference.",

@@ -1,9 +1,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::config::formats::{Count, File, HttpServers, OrOff, Size, Text, TimeSpan};
-use crate::config::setting::{Field, Section, Setting};
-use crate::config::units::{GIB, HOUR, KIB, SECOND};
+use tidings_settings::{
+    Count, File, GIB, HOUR, HttpServers, KIB, OrOff, SECOND, Section, Setting, Size, Text, TimeSpan,
+};
 
 /// `[relay]`: how an agent without a timeline works with servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,66 +49,69 @@ impl Default for RelayConfig {
     }
 }
 
+type Field<T, F> = tidings_settings::Field<RelayConfig, T, F>;
+
 pub(super) static SECTION: Section = Section {
     name: "relay",
     description: "How a relay works with servers. An agent is a relay if `server.enabled` is \
                   false and `peers.join` or `relay.servers` names servers. It stores no timeline: \
                   it forwards the events that it receives, and shares streams among its readers. \
                   It reads the files of the token and the certificates again when they change.",
+    instances: None,
     settings: &[
         Setting::new(
             "relay.servers",
-            &Field::new(|c| &mut c.relay.servers, HttpServers),
+            &Field::new(|c| &mut c.servers, HttpServers),
             "Addresses of the HTTP API of servers. One is enough, because it knows the others. \
              Without this setting, the relay finds servers through `peers.join`, and the servers \
              must advertise an HTTP address: see `http.advertise`.",
         ),
         Setting::reloadable(
             "relay.token_file",
-            &Field::new(|c| &mut c.relay.token_file, OrOff(File)),
+            &Field::new(|c| &mut c.token_file, OrOff(File)),
             "File with the token for servers. `\"off\"` uses the token in `http.token_file`, which \
              clients of the relay need.",
         ),
         Setting::reloadable(
             "relay.tls_ca",
-            &Field::new(|c| &mut c.relay.tls_ca, OrOff(File)),
+            &Field::new(|c| &mut c.tls_ca, OrOff(File)),
             "PEM file with the CA certificates to trust for servers at `https://` addresses. \
              `\"off\"` uses `peers.tls_ca`, or the system's CA certificates if that is not set either.",
         ),
         Setting::reloadable(
             "relay.tls_cert",
-            &Field::new(|c| &mut c.relay.tls_cert, OrOff(File)),
+            &Field::new(|c| &mut c.tls_cert, OrOff(File)),
             "PEM file with the certificate that authenticates the relay to servers, if they \
              require one. `\"off\"` uses `peers.tls_cert` and `peers.tls_key`.",
         ),
         Setting::reloadable(
             "relay.tls_key",
-            &Field::new(|c| &mut c.relay.tls_key, OrOff(File)),
+            &Field::new(|c| &mut c.tls_key, OrOff(File)),
             "PEM file with the private key of `relay.tls_cert`. `\"off\"`: the file of the \
              certificate contains it.",
         ),
         Setting::reloadable(
             "relay.tls_server_name",
-            &Field::new(|c| &mut c.relay.tls_server_name, OrOff(Text)),
+            &Field::new(|c| &mut c.tls_server_name, OrOff(Text)),
             "Name in the certificates of the servers. `\"off\"` expects the host of each address.",
         ),
         Setting::new(
             "relay.answer_within",
-            &Field::new(|c| &mut c.relay.answer_within, TimeSpan(SECOND..=HOUR)),
+            &Field::new(|c| &mut c.answer_within, TimeSpan(SECOND..=HOUR)),
             "How long a publisher waits for the timeline before the relay answers that the event \
              is stored in the spool. Use more time than a leader election takes, so that this \
              happens rarely.",
         ),
         Setting::new(
             "relay.upstreams_max",
-            &Field::new(|c| &mut c.relay.upstreams_max, Count(1..=10_000)),
+            &Field::new(|c| &mut c.upstreams_max, Count(1..=10_000)),
             "Number of streams from servers that are open at the same time. Readers of the same \
              topics share one. If the limit is reached, readers of other topics share a stream \
              of all events.",
         ),
         Setting::new(
             "relay.ring_bytes",
-            &Field::new(|c| &mut c.relay.ring_bytes, Size(64 * KIB..=64 * GIB)),
+            &Field::new(|c| &mut c.ring_bytes, Size(64 * KIB..=64 * GIB)),
             "Memory for the newest frames of one filter, shared by its readers. A reader that \
              falls further behind uses a separate stream until it has caught up. More than 16 \
              filters share 16 times this size, but each gets at least 256 KiB.",

@@ -1,10 +1,7 @@
 use std::time::Duration;
 
+use tidings_settings::{Count, MIB, OrOff, Section, Setting, Size, TIB, TimeSpan};
 use tidings_timeline::RetentionSettings;
-
-use crate::config::formats::{Count, OrOff, Size, TimeSpan};
-use crate::config::setting::{Field, Section, Setting};
-use crate::config::units::{MIB, TIB};
 
 /// `[retention]`: how much history is kept. `None` sets no limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,15 +31,18 @@ impl Default for RetentionConfig {
     }
 }
 
+type Field<T, F> = tidings_settings::Field<RetentionConfig, T, F>;
+
 pub(super) static SECTION: Section = Section {
     name: "retention",
     description: "How much history is kept. Whole segments are deleted, oldest first, as soon as \
                   one of the three settings requires it. The newest segment is never deleted.",
+    instances: None,
     settings: &[
         Setting::reloadable(
             "retention.age",
             &Field::new(
-                |c| &mut c.retention.age,
+                |c| &mut c.age,
                 OrOff(TimeSpan(
                     Duration::from_secs(60)..=Duration::from_secs(100 * 365 * 24 * 3600),
                 )),
@@ -51,15 +51,12 @@ pub(super) static SECTION: Section = Section {
         ),
         Setting::reloadable(
             "retention.bytes",
-            &Field::new(|c| &mut c.retention.bytes, OrOff(Size(MIB..=1024 * TIB))),
+            &Field::new(|c| &mut c.bytes, OrOff(Size(MIB..=1024 * TIB))),
             "Deletes the oldest segments while the history on disk is larger than this.",
         ),
         Setting::reloadable(
             "retention.frames",
-            &Field::new(
-                |c| &mut c.retention.frames,
-                OrOff(Count(1..=1_000_000_000_000)),
-            ),
+            &Field::new(|c| &mut c.frames, OrOff(Count(1..=1_000_000_000_000))),
             "Deletes the oldest segments as long as at least this many frames remain.",
         ),
     ],

@@ -3,11 +3,10 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::config::formats::{
-    Address, Choice, Count, File, HostPort, List, OrOff, Secret, Switch, Text, TimeSpan,
+use tidings_settings::{
+    Address, Choice, Count, DAY, File, HostPort, KIB, List, OrOff, SECOND, Secret, Section,
+    Setting, Switch, Text, TimeSpan, YEAR,
 };
-use crate::config::setting::{Field, Section, Setting};
-use crate::config::units::{DAY, KIB, SECOND, YEAR};
 
 /// `[serf]`: the pool of members, which real Serf agents can belong to as well. The settings have the names
 /// of Serf's own configuration.
@@ -135,6 +134,8 @@ impl Default for SerfConfig {
     }
 }
 
+type Field<T, F> = tidings_settings::Field<SerfConfig, T, F>;
+
 pub(super) static SECTION: Section = Section {
     name: "serf",
     description: "The Serf pool: its members, and the events that any of them can send to all \
@@ -142,10 +143,11 @@ pub(super) static SECTION: Section = Section {
                   command works. The settings have the names of Serf's own configuration. If \
                   `serf.config_file` is set, it provides the value of each setting that is left \
                   at its default here.",
+    instances: None,
     settings: &[
         Setting::new(
             "serf.bind",
-            &Field::new(|c| &mut c.serf.bind, OrOff(Address)),
+            &Field::new(|c| &mut c.bind, OrOff(Address)),
             "IP address and port for gossip, over UDP and TCP. Other members join at this \
              address. Port `0` picks a free port, which `listening.json` shows. If other \
              machines can reach the address, a key (`serf.encrypt_key_file` or \
@@ -155,7 +157,7 @@ pub(super) static SECTION: Section = Section {
         .flag("--gossip"),
         Setting::new(
             "serf.rpc_addr",
-            &Field::new(|c| &mut c.serf.rpc_addr, OrOff(Address)),
+            &Field::new(|c| &mut c.rpc_addr, OrOff(Address)),
             "IP address and port of the RPC interface for the `serf` command and compatible \
              clients. It gives full control of this member. If other machines can reach the \
              address, `serf.rpc_auth_file` or `serf.rpc_insecure = true` is required.",
@@ -164,7 +166,7 @@ pub(super) static SECTION: Section = Section {
         Setting::reloadable(
             "serf.event_handlers",
             &Field::new(
-                |c| &mut c.serf.event_handlers,
+                |c| &mut c.event_handlers,
                 List {
                     what: "scripts, each alone or after a filter (member-join, member-leave, \
                            member-failed, member-update, member-reap, user:NAME, query:NAME, \
@@ -180,21 +182,21 @@ pub(super) static SECTION: Section = Section {
         .flag("--event-handler"),
         Setting::new(
             "serf.config_file",
-            &Field::new(|c| &mut c.serf.config_file, OrOff(File)),
+            &Field::new(|c| &mut c.config_file, OrOff(File)),
             "A configuration file of Serf, in JSON. The file of an existing Serf agent works \
              unchanged.",
         )
         .flag("--serf-config"),
         Setting::new(
             "serf.advertise",
-            &Field::new(|c| &mut c.serf.advertise, OrOff(HostPort)),
+            &Field::new(|c| &mut c.advertise, OrOff(HostPort)),
             "Host and port at which other members reach `serf.bind`, if they differ from the \
              address itself. Port `0` stands for the port that the agent listens on.",
         ),
         Setting::reloadable(
             "serf.tags",
             &Field::new(
-                |c| &mut c.serf.tags,
+                |c| &mut c.tags,
                 List {
                     what: "tags with their values",
                     example: "role=web",
@@ -209,51 +211,51 @@ pub(super) static SECTION: Section = Section {
         ),
         Setting::new(
             "serf.encrypt_key",
-            &Field::new(|c| &mut c.serf.encrypt_key, OrOff(Secret)),
+            &Field::new(|c| &mut c.encrypt_key, OrOff(Secret)),
             "Encryption key of the pool: 16, 24 or 32 bytes in base64, as created by `tidings \
              keygen`. Cannot be combined with `serf.keyring_file`. Prefer \
              `serf.encrypt_key_file`.",
         ),
         Setting::new(
             "serf.encrypt_key_file",
-            &Field::new(|c| &mut c.serf.encrypt_key_file, OrOff(File)),
+            &Field::new(|c| &mut c.encrypt_key_file, OrOff(File)),
             "File with the encryption key of the pool, in the form of `serf.encrypt_key`. Only the \
              agent's user should be able to read it.",
         ),
         Setting::new(
             "serf.keyring_file",
-            &Field::new(|c| &mut c.serf.keyring_file, OrOff(File)),
+            &Field::new(|c| &mut c.keyring_file, OrOff(File)),
             "File with the encryption keys of the pool. `tidings keys` changes the keys on all \
              members.",
         ),
         Setting::new(
             "serf.insecure",
-            &Field::new(|c| &mut c.serf.insecure, Switch),
+            &Field::new(|c| &mut c.insecure, Switch),
             "Allows an address for gossip that other machines can reach without a key. Anyone who \
              can connect may then join the pool, receive all its events and send any.",
         ),
         Setting::new(
             "serf.rpc_auth",
-            &Field::new(|c| &mut c.serf.rpc_auth, OrOff(Secret)),
+            &Field::new(|c| &mut c.rpc_auth, OrOff(Secret)),
             "Secret with which clients of `serf.rpc_addr` must authenticate. Prefer \
              `serf.rpc_auth_file`.",
         ),
         Setting::new(
             "serf.rpc_auth_file",
-            &Field::new(|c| &mut c.serf.rpc_auth_file, OrOff(File)),
+            &Field::new(|c| &mut c.rpc_auth_file, OrOff(File)),
             "File with the secret of `serf.rpc_auth`. Only the agent's user should be able to read \
              it.",
         ),
         Setting::new(
             "serf.rpc_insecure",
-            &Field::new(|c| &mut c.serf.rpc_insecure, Switch),
+            &Field::new(|c| &mut c.rpc_insecure, Switch),
             "Allows an address in `serf.rpc_addr` that other machines can reach without a secret. \
              Anyone who can connect may then control this member of the pool.",
         ),
         Setting::new(
             "serf.profile",
             &Field::new(
-                |c| &mut c.serf.profile,
+                |c| &mut c.profile,
                 Choice(&[
                     ("lan", PoolProfile::Lan),
                     ("wan", PoolProfile::Wan),
@@ -265,77 +267,62 @@ pub(super) static SECTION: Section = Section {
         ),
         Setting::new(
             "serf.replay_on_join",
-            &Field::new(|c| &mut c.serf.replay_on_join, Switch),
+            &Field::new(|c| &mut c.replay_on_join, Switch),
             "Whether events that were sent before this member joined are passed to handlers and \
              recorded on the timeline.",
         ),
         Setting::new(
             "serf.rejoin_after_leave",
-            &Field::new(|c| &mut c.serf.rejoin_after_leave, Switch),
+            &Field::new(|c| &mut c.rejoin_after_leave, Switch),
             "Whether the agent rejoins its previous pool at startup even if it had left that pool.",
         ),
         Setting::new(
             "serf.reconnect_interval",
-            &Field::new(
-                |c| &mut c.serf.reconnect_interval,
-                OrOff(TimeSpan(SECOND..=DAY)),
-            ),
+            &Field::new(|c| &mut c.reconnect_interval, OrOff(TimeSpan(SECOND..=DAY))),
             "Time between two attempts to reconnect to a failed member. `\"off\"` uses Serf's \
              default, 30 seconds.",
         ),
         Setting::new(
             "serf.reconnect_timeout",
-            &Field::new(
-                |c| &mut c.serf.reconnect_timeout,
-                OrOff(TimeSpan(SECOND..=YEAR)),
-            ),
+            &Field::new(|c| &mut c.reconnect_timeout, OrOff(TimeSpan(SECOND..=YEAR))),
             "How long a failed member is remembered. Then it is removed and `MemberReaped` is \
              recorded. `\"off\"` uses Serf's default, one day.",
         ),
         Setting::new(
             "serf.tombstone_timeout",
-            &Field::new(
-                |c| &mut c.serf.tombstone_timeout,
-                OrOff(TimeSpan(SECOND..=YEAR)),
-            ),
+            &Field::new(|c| &mut c.tombstone_timeout, OrOff(TimeSpan(SECOND..=YEAR))),
             "How long a member that left is remembered. `\"off\"` uses Serf's default, one day.",
         ),
         Setting::new(
             "serf.user_event_size_limit",
-            &Field::new(
-                |c| &mut c.serf.user_event_size_limit,
-                OrOff(Count(64..=9 * KIB)),
-            ),
+            &Field::new(|c| &mut c.user_event_size_limit, OrOff(Count(64..=9 * KIB))),
             "Largest user event that may be sent, in encoded bytes. `\"off\"` uses Serf's \
              default, 512.",
         ),
         Setting::new(
             "serf.query_size_limit",
-            &Field::new(
-                |c| &mut c.serf.query_size_limit,
-                OrOff(Count(64..=64 * KIB)),
-            ),
+            &Field::new(|c| &mut c.query_size_limit, OrOff(Count(64..=64 * KIB))),
             "Largest query that may be sent, in encoded bytes. `\"off\"` uses Serf's default, \
              1,024.",
         ),
         Setting::new(
             "serf.query_response_size_limit",
             &Field::new(
-                |c| &mut c.serf.query_response_size_limit,
+                |c| &mut c.query_response_size_limit,
                 OrOff(Count(64..=64 * KIB)),
             ),
             "Largest response to a query, in encoded bytes. `\"off\"` uses Serf's default, 1,024.",
         ),
         Setting::new(
             "serf.discover",
-            &Field::new(|c| &mut c.serf.discover, OrOff(Text)),
+            &Field::new(|c| &mut c.discover, OrOff(Text)),
             "Name under which members on the same network discover each other through mDNS, \
              without configured addresses. Everyone on the network can answer, so use it with a \
              key.",
         ),
         Setting::new(
             "serf.interface",
-            &Field::new(|c| &mut c.serf.interface, OrOff(Text)),
+            &Field::new(|c| &mut c.interface, OrOff(Text)),
             "Network interface whose address the agent listens on, instead of the address in \
              `serf.bind`.",
         ),

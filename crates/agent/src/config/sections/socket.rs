@@ -1,5 +1,4 @@
-use crate::config::formats::{List, OrOff, Text};
-use crate::config::setting::{Field, Section, Setting};
+use tidings_settings::{List, OrOff, Section, Setting, Text};
 
 /// `[socket]`: Unix sockets at which programs on this machine publish events.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -10,15 +9,18 @@ pub struct SocketConfig {
     pub group: Option<String>,
 }
 
+type Field<T, F> = tidings_settings::Field<SocketConfig, T, F>;
+
 pub(super) static SECTION: Section = Section {
     name: "socket",
     description: "Unix sockets at which programs on this machine publish events, without an \
                   address or a token: see `docs/events-socket.md`.",
+    instances: None,
     settings: &[
         Setting::new(
             "socket.paths",
             &Field::new(
-                |c| &mut c.socket.paths,
+                |c| &mut c.paths,
                 List {
                     what: "paths",
                     example: "/run/tidings/events.sock",
@@ -33,7 +35,7 @@ pub(super) static SECTION: Section = Section {
         .flag("--socket"),
         Setting::new(
             "socket.group",
-            &Field::new(|c| &mut c.socket.group, OrOff(Text)),
+            &Field::new(|c| &mut c.group, OrOff(Text)),
             "Group whose members may publish events at the sockets, by name or number. Apart \
              from them, only root and the agent's own user may.",
         ),

@@ -1,8 +1,6 @@
 use std::path::PathBuf;
 
-use crate::config::formats::Size;
-use crate::config::setting::{Field, Section, Setting};
-use crate::config::units::{MIB, TIB};
+use tidings_settings::{MIB, Section, Setting, Size, TIB};
 
 /// `[spool]`: events that a relay stores until a server has accepted them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,12 +17,15 @@ impl Default for SpoolConfig {
     }
 }
 
+type Field<T, F> = tidings_settings::Field<SpoolConfig, T, F>;
+
 pub(super) static SECTION: Section = Section {
     name: "spool",
     description: "Events that a relay stores on disk until a server has accepted them.",
+    instances: None,
     settings: &[Setting::new(
         "spool.bytes_max",
-        &Field::new(|c| &mut c.spool.bytes_max, Size(MIB..=64 * TIB)),
+        &Field::new(|c| &mut c.bytes_max, Size(MIB..=64 * TIB)),
         "Disk space for the events. When it is full, the relay rejects new events with 507 and \
          keeps the stored ones.",
     )],

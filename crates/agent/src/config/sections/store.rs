@@ -1,10 +1,7 @@
 use tidings_history::IndexConfig;
 use tidings_raft::{DiskLimits, LogCompression};
+use tidings_settings::{Choice, GIB, MIB, Section, Setting, Size, TIB};
 use tidings_timeline::Settings;
-
-use crate::config::formats::{Choice, Size};
-use crate::config::setting::{Field, Section, Setting};
-use crate::config::units::{GIB, MIB, TIB};
 
 /// `[store]`: files on disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,20 +43,23 @@ impl Default for StoreConfig {
     }
 }
 
+type Field<T, F> = tidings_settings::Field<StoreConfig, T, F>;
+
 pub(super) static SECTION: Section = Section {
     name: "store",
     description: "Files on disk.",
+    instances: None,
     settings: &[
         Setting::reloadable(
             "store.segment_bytes",
-            &Field::new(|c| &mut c.store.segment_bytes, Size(MIB..=2 * GIB)),
+            &Field::new(|c| &mut c.segment_bytes, Size(MIB..=2 * GIB)),
             "Size at which a segment of the history is sealed and a new one begins. Retention \
              deletes whole segments.",
         ),
         Setting::new(
             "store.verify_on_start",
             &Field::new(
-                |c| &mut c.store.verify_on_start,
+                |c| &mut c.verify_on_start,
                 Choice(&[("tail", VerifyDepth::Tail), ("all", VerifyDepth::All)]),
             ),
             "How much of the history is checked at startup. `\"tail\"` checks the newest \
@@ -68,13 +68,13 @@ pub(super) static SECTION: Section = Section {
         ),
         Setting::new(
             "store.reserve_bytes",
-            &Field::new(|c| &mut c.store.reserve_bytes, Size(16 * MIB..=TIB)),
+            &Field::new(|c| &mut c.reserve_bytes, Size(16 * MIB..=TIB)),
             "Free disk space to keep in the data directory's file system. If there is less, \
              publishing is rejected with 507, so that accepted events can still be written.",
         ),
         Setting::new(
             "store.snapshot_log_bytes",
-            &Field::new(|c| &mut c.store.snapshot_log_bytes, Size(MIB..=64 * GIB)),
+            &Field::new(|c| &mut c.snapshot_log_bytes, Size(MIB..=64 * GIB)),
             "Size of the log since the last snapshot at which the server takes a new snapshot \
              and deletes the log before it. If the state is larger, its size counts instead. This \
              also limits how much of the log is replayed at startup. Entries count with their \
@@ -83,7 +83,7 @@ pub(super) static SECTION: Section = Section {
         Setting::new(
             "store.log_compression",
             &Field::new(
-                |c| &mut c.store.log_compression,
+                |c| &mut c.log_compression,
                 Choice(&[
                     ("auto", LogCompression::Auto),
                     ("lz4", LogCompression::Lz4),
@@ -98,7 +98,7 @@ pub(super) static SECTION: Section = Section {
         ),
         Setting::new(
             "store.index_memory_bytes",
-            &Field::new(|c| &mut c.store.index_memory_bytes, Size(MIB..=64 * GIB)),
+            &Field::new(|c| &mut c.index_memory_bytes, Size(MIB..=64 * GIB)),
             "Memory for the indexes that searches and counts use. With too little, they load \
              indexes from disk more often, and are slower.",
         ),

@@ -1,8 +1,6 @@
 use std::time::Duration;
 
-use crate::config::formats::{Count, OrAuto, OrOff, Switch, TimeSpan};
-use crate::config::setting::{Field, Section, Setting};
-use crate::config::units::HOUR;
+use tidings_settings::{Count, HOUR, OrAuto, OrOff, Section, Setting, Switch, TimeSpan};
 
 /// `[stream]`: streams of events.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,26 +33,29 @@ impl Default for StreamConfig {
     }
 }
 
+type Field<T, F> = tidings_settings::Field<StreamConfig, T, F>;
+
 pub(super) static SECTION: Section = Section {
     name: "stream",
     description: "Streams of events: `/v1/event/stream` and `/v1/events`.",
+    instances: None,
     settings: &[
         Setting::reloadable(
             "stream.enabled",
-            &Field::new(|c| &mut c.stream.enabled, Switch),
+            &Field::new(|c| &mut c.enabled, Switch),
             "Whether clients can subscribe to the timeline. If `false`, streams are answered as \
              by a Nomad agent whose event broker is disabled. Publishing still works.",
         ),
         Setting::reloadable(
             "stream.backlog_frames",
-            &Field::new(|c| &mut c.stream.backlog_frames, Count(0..=1_000_000)),
+            &Field::new(|c| &mut c.backlog_frames, Count(0..=1_000_000)),
             "Number of recent frames that a stream starts with if the client does not specify an \
              index.",
         ),
         Setting::reloadable(
             "stream.heartbeat",
             &Field::new(
-                |c| &mut c.stream.heartbeat,
+                |c| &mut c.heartbeat,
                 TimeSpan(Duration::from_millis(100)..=HOUR),
             ),
             "Time between heartbeats, which keep idle streams open. Clients written for Nomad \
@@ -62,13 +63,13 @@ pub(super) static SECTION: Section = Section {
         ),
         Setting::reloadable(
             "stream.streams_max",
-            &Field::new(|c| &mut c.stream.streams_max, Count(1..=1_000_000)),
+            &Field::new(|c| &mut c.streams_max, Count(1..=1_000_000)),
             "Streams open at the same time. Further ones are answered with 503.",
         ),
         Setting::reloadable(
             "stream.streams_per_client_max",
             &Field::new(
-                |c| &mut c.stream.streams_per_client_max,
+                |c| &mut c.streams_per_client_max,
                 OrOff(OrAuto(Count(1..=1_000_000))),
             ),
             "Streams that one token may have open at the same time, or one address if the requests \
@@ -78,7 +79,7 @@ pub(super) static SECTION: Section = Section {
         ),
         Setting::reloadable(
             "stream.topics_max",
-            &Field::new(|c| &mut c.stream.topics_max, Count(1..=100_000)),
+            &Field::new(|c| &mut c.topics_max, Count(1..=100_000)),
             "Number of `topic=` parameters in one request.",
         ),
     ],

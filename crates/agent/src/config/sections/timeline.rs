@@ -1,11 +1,10 @@
 use std::time::Duration;
 
 use tidings_raft::QueueLimits;
+use tidings_settings::{
+    Count, GIB, KIB, MIB, OrAuto, SECOND, Section, Setting, Size, Switch, TIB, TimeSpan, YEAR,
+};
 use tidings_timeline::Settings;
-
-use crate::config::formats::{Count, OrAuto, Size, Switch, TimeSpan};
-use crate::config::setting::{Field, Section, Setting};
-use crate::config::units::{GIB, KIB, MIB, SECOND, TIB, YEAR};
 
 /// `[timeline]`: size of the state, detection of repeated events, and the queue of requests for the timeline.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,17 +41,17 @@ impl Default for TimelineConfig {
     }
 }
 
+type Field<T, F> = tidings_settings::Field<TimelineConfig, T, F>;
+
 pub(super) static SECTION: Section = Section {
     name: "timeline",
     description: "Size of the state, detection of repeated events, and the queue of requests \
                   that wait for the timeline.",
+    instances: None,
     settings: &[
         Setting::reloadable(
             "timeline.state_bytes_max",
-            &Field::new(
-                |c| &mut c.timeline.state_bytes_max,
-                OrAuto(Size(MIB..=16 * TIB)),
-            ),
+            &Field::new(|c| &mut c.state_bytes_max, OrAuto(Size(MIB..=16 * TIB))),
             "Memory for the entries of the state, each with 400 bytes of overhead, and for \
              webhooks and event types. Changes that would need more are answered with 507; events \
              are still accepted, and entries can be deleted. Webhooks and their progress may take \
@@ -61,38 +60,38 @@ pub(super) static SECTION: Section = Section {
         ),
         Setting::reloadable(
             "timeline.dedupe_ids_max",
-            &Field::new(|c| &mut c.timeline.dedupe_ids_max, Count(0..=100_000_000)),
+            &Field::new(|c| &mut c.dedupe_ids_max, Count(0..=100_000_000)),
             "Number of event ids that are remembered to detect repeats. A repeated event is not \
              stored again: its publisher gets the index of the first one. Each id takes about 50 \
              bytes of memory. 0 disables the detection.",
         ),
         Setting::reloadable(
             "timeline.dedupe_age",
-            &Field::new(|c| &mut c.timeline.dedupe_age, TimeSpan(SECOND..=YEAR)),
+            &Field::new(|c| &mut c.dedupe_age, TimeSpan(SECOND..=YEAR)),
             "How long an event id is remembered.",
         ),
         Setting::new(
             "timeline.allow_downgrade",
-            &Field::new(|c| &mut c.timeline.allow_downgrade, Switch),
+            &Field::new(|c| &mut c.allow_downgrade, Switch),
             "Keeps the log readable for earlier versions after an upgrade, so that you can return \
              to one. Meanwhile, event ids and report keys count for the whole timeline instead of \
              per namespace. Set it on all servers, before the last one is upgraded.",
         ),
         Setting::new(
             "timeline.queue_groups_max",
-            &Field::new(|c| &mut c.timeline.queue_groups_max, Count(1..=1_000_000)),
+            &Field::new(|c| &mut c.queue_groups_max, Count(1..=1_000_000)),
             "Number of requests in the queue. Further ones are answered with 503 and \
              `Retry-After`.",
         ),
         Setting::new(
             "timeline.queue_bytes_max",
-            &Field::new(|c| &mut c.timeline.queue_bytes_max, Size(MIB..=16 * GIB)),
+            &Field::new(|c| &mut c.queue_bytes_max, Size(MIB..=16 * GIB)),
             "Size of all requests in the queue. Further ones are answered with 503 and \
              `Retry-After`.",
         ),
         Setting::new(
             "timeline.batch_bytes_max",
-            &Field::new(|c| &mut c.timeline.batch_bytes_max, Size(64 * KIB..=GIB)),
+            &Field::new(|c| &mut c.batch_bytes_max, Size(64 * KIB..=GIB)),
             "Size of the requests that are written to the log with one write and one fsync.",
         ),
     ],

@@ -5,14 +5,22 @@
 
 use std::time::Duration;
 
-pub(crate) const KIB: u64 = 1 << 10;
-pub(crate) const MIB: u64 = 1 << 20;
-pub(crate) const GIB: u64 = 1 << 30;
-pub(crate) const TIB: u64 = 1 << 40;
-pub(crate) const SECOND: Duration = Duration::from_secs(1);
-pub(crate) const HOUR: Duration = Duration::from_secs(3600);
-pub(crate) const DAY: Duration = Duration::from_secs(24 * 3600);
-pub(crate) const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
+/// A kibibyte, in bytes.
+pub const KIB: u64 = 1 << 10;
+/// A mebibyte, in bytes.
+pub const MIB: u64 = 1 << 20;
+/// A gibibyte, in bytes.
+pub const GIB: u64 = 1 << 30;
+/// A tebibyte, in bytes.
+pub const TIB: u64 = 1 << 40;
+/// One second.
+pub const SECOND: Duration = Duration::from_secs(1);
+/// One hour.
+pub const HOUR: Duration = Duration::from_secs(3600);
+/// 24 hours.
+pub const DAY: Duration = Duration::from_secs(24 * 3600);
+/// 365 days.
+pub const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// Units of durations with their length in milliseconds, largest first.
 const DURATION_UNITS: &[(&str, u64)] = &[

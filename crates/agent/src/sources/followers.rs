@@ -1,0 +1,75 @@
+//! Starts and reports the sources that servers follow. Each has a section of the configuration.
+
+use std::sync::Arc;
+
+use serde_json::Value;
+use tidings_api::{MetricFamily, StatusSource};
+use tidings_raft::Replica;
+use tidings_source::{FollowerTask, Instances};
+use tracing::warn;
+
+use crate::config::Config;
+use crate::credentials::secret_file::source_warnings;
+use crate::error::StartError;
+use crate::wiring;
+
+/// The configured instances of one source.
+pub(crate) struct Followers {
+    /// The name of the source's section.
+    section: &'static str,
+    /// What messages call one instance.
+    noun: &'static str,
+    instances: Instances,
+}
+
+impl Followers {
+    /// Prepares the sources that have at least one instance.
+    pub(crate) fn of_all_sources(config: &Config) -> Result<Vec<Arc<Followers>>, StartError> {
+        for warning in source_warnings(config) {
+            warn!("{warning}");
+        }
+        let host = wiring::source_host(config);
+        let mut all = Vec::new();
+        for source in config.sources() {
+            let (name, section) = (source.name(), source.section());
+            let instances = source.instances(&host);
+            let instances = instances.map_err(|source| StartError::Source {
+                name,
+                section: section.name,
+                source,
+            })?;
+            if !instances.is_empty() {
+                all.push(Arc::new(Followers {
+                    section: section.name,
+                    noun: section.instances.as_ref().map_or("instance", |it| it.noun),
+                    instances,
+                }));
+            }
+        }
+        Ok(all)
+    }
+
+    /// Starts the followers. They are active whenever this server is the leader.
+    pub(crate) fn start(&self, replica: Option<&Replica>) -> Vec<FollowerTask> {
+        let Some(replica) = replica else {
+            let (section, name, noun) = (self.section, self.instances.name(), self.noun);
+            warn!("[{section}] has no effect on this agent: only servers follow {name} {noun}s");
+            return Vec::new();
+        };
+        self.instances.start(replica)
+    }
+}
+
+impl StatusSource for Followers {
+    fn name(&self) -> &'static str {
+        self.instances.name()
+    }
+
+    fn status_section(&self) -> Value {
+        self.instances.status_section()
+    }
+
+    fn metric_families(&self) -> Vec<MetricFamily> {
+        self.instances.metric_families()
+    }
+}

@@ -1,0 +1,332 @@
+//! `[nomad]` in the configuration of an agent, and the followers that it stands for.
+
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use tidings_nomad_client::{Config as ClientConfig, Tls};
+use tidings_settings::{
+    Conflict, DAY, File, InstanceField, List, NamedInstances, OrOff, SECOND, Secret, Section,
+    Setting, Text, TimeSpan,
+};
+use tidings_source::{Host, Instances, Scope, SourceConfig};
+
+use crate::follower_config::FollowerConfig;
+use crate::source::instances;
+
+/// The table of the named clusters.
+const CLUSTERS: &str = "nomad.clusters";
+
+/// `[nomad]`: a Nomad cluster whose events are copied to the timeline.
+#[derive(Clone, PartialEq, Eq)]
+pub struct NomadConfig {
+    /// Addresses of Nomad agents, in the form of `NOMAD_ADDR`. Empty: no cluster is followed.
+    pub addresses: Vec<String>,
+    /// ACL token.
+    pub token: Option<String>,
+    /// File with the ACL token, read before each request.
+    pub token_file: Option<PathBuf>,
+    /// Regions to follow. Empty: the region of the agents.
+    pub regions: Vec<String>,
+    /// Namespace to follow. `None`: all.
+    pub namespace: Option<String>,
+    /// Topics to follow. Empty: all.
+    pub topics: Vec<String>,
+    /// Interval of the regular comparison with all of Nomad's objects.
+    pub compare_every: Duration,
+    /// PEM file with the trusted CA certificates. `None`: those of the system.
+    pub tls_ca: Option<PathBuf>,
+    /// PEM file with this server's client certificate.
+    pub tls_cert: Option<PathBuf>,
+    /// PEM file with the private key of the client certificate.
+    pub tls_key: Option<PathBuf>,
+    /// Name in the certificates of the agents. `None`: the host of their address.
+    pub tls_server_name: Option<String>,
+    /// Configuration file of `tidings logs run`. `None`: the agent collects no logs.
+    pub task_logs: Option<PathBuf>,
+    /// `[nomad.clusters.NAME]`: further clusters by name. Their own `clusters` are empty.
+    pub clusters: BTreeMap<String, NomadConfig>,
+}
+
+impl Default for NomadConfig {
+    fn default() -> NomadConfig {
+        NomadConfig {
+            addresses: Vec::new(),
+            token: None,
+            token_file: None,
+            regions: Vec::new(),
+            namespace: None,
+            topics: Vec::new(),
+            compare_every: Duration::from_secs(600),
+            tls_ca: None,
+            tls_cert: None,
+            tls_key: None,
+            tls_server_name: None,
+            task_logs: None,
+            clusters: BTreeMap::new(),
+        }
+    }
+}
+
+/// Omits the token.
+impl fmt::Debug for NomadConfig {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("NomadConfig")
+            .field("addresses", &self.addresses)
+            .field("regions", &self.regions)
+            .field("clusters", &self.clusters)
+            .finish_non_exhaustive()
+    }
+}
+
+impl SourceConfig for NomadConfig {
+    fn name(&self) -> &'static str {
+        "Nomad"
+    }
+
+    fn section(&self) -> &'static Section {
+        &SECTION
+    }
+
+    fn conflicts(&self) -> Vec<Conflict> {
+        let conflict = |(name, cluster): (&String, &NomadConfig)| {
+            let sentence = if cluster.addresses.is_empty() {
+                format!(
+                    "{CLUSTERS}.{name} has no addresses; add agents of that cluster, such as addresses = \
+                     [\"http://10.0.0.1:4646\"]"
+                )
+            } else if self.has_several_regions() && self.regions.contains(name) {
+                format!(
+                    "{CLUSTERS}.{name} has the name of one of nomad.regions, so the namespaces of both would \
+                     begin with \"{name}/\"; give the cluster another name"
+                )
+            } else {
+                return None;
+            };
+            let settings = vec![CLUSTERS];
+            Some(Conflict { settings, sentence })
+        };
+        self.clusters.iter().filter_map(conflict).collect()
+    }
+
+    fn secret_files(&self) -> Vec<&Path> {
+        let clusters = std::iter::once(self).chain(self.clusters.values());
+        clusters.filter_map(|it| it.token_file.as_deref()).collect()
+    }
+
+    /// One for each region of each cluster.
+    fn instances(&self, host: &Host) -> Result<Instances, Box<dyn Error + Send + Sync>> {
+        let unnamed = (!self.addresses.is_empty()).then_some((None, self));
+        let named = self.clusters.iter().map(|(name, it)| (Some(name), it));
+        let mut followers = Vec::new();
+        for (name, cluster) in unnamed.into_iter().chain(named) {
+            let regions = match cluster.regions.as_slice() {
+                [] => vec![None],
+                regions => regions.iter().map(Some).collect(),
+            };
+            for region in regions {
+                followers.push(cluster.follower(name, region, host)?);
+            }
+        }
+        Ok(instances(followers)?)
+    }
+}
+
+impl NomadConfig {
+    /// Only with several regions do namespaces begin with the region.
+    fn has_several_regions(&self) -> bool {
+        self.regions.len() > 1
+    }
+
+    /// The follower of one region. `name` is `None` for the cluster in `[nomad]` itself.
+    fn follower(
+        &self,
+        name: Option<&String>,
+        region: Option<&String>,
+        host: &Host,
+    ) -> Result<FollowerConfig, tidings_nomad_client::Error> {
+        let addresses = self.addresses.iter().map(|address| address.parse());
+        let prefix = [name, region.filter(|_| self.has_several_regions())];
+        let prefix: Vec<&str> = prefix.into_iter().flatten().map(String::as_str).collect();
+        Ok(FollowerConfig {
+            nomad: ClientConfig {
+                task_socket: None,
+                addresses: addresses.collect::<Result<_, _>>()?,
+                token: self.token.clone(),
+                token_file: self.token_file.clone(),
+                http_auth: None,
+                region: region.cloned(),
+                tls: Tls {
+                    ca_cert: self.tls_ca.clone(),
+                    client_cert: self.tls_cert.clone(),
+                    client_key: self.tls_key.clone(),
+                    server_name: self.tls_server_name.clone(),
+                    skip_verify: false,
+                },
+            },
+            scope: Scope {
+                name: prefix.join("/"),
+                namespace: self.namespace.as_deref().unwrap_or("*").to_owned(),
+            },
+            topics: self.topics.clone(),
+            compare_every: self.compare_every,
+            node_name: host.node_name.clone(),
+            limits: host.limits.clone(),
+        })
+    }
+}
+
+type Field<T, F> = tidings_settings::Field<NomadConfig, T, F>;
+
+/// The settings of [`NomadConfig`].
+pub static SECTION: Section = Section {
+    name: "nomad",
+    description: "Copies the events of a Nomad cluster to the timeline: see `docs/nomad.md`. The \
+                  leader does this, so all servers need the same settings. `nomad.task_logs` \
+                  works on every agent. Each further cluster has a table of its own, such as \
+                  `[nomad.clusters.berlin]`. It has the same settings except `nomad.task_logs`, \
+                  and inherits no values from `[nomad]`. Its namespaces on the timeline begin \
+                  with its name: `berlin/default`.",
+    instances: Some(NamedInstances {
+        table: CLUSTERS,
+        noun: "cluster",
+        except: &["task_logs"],
+        field: &InstanceField::<NomadConfig>(|c| &mut c.clusters),
+    }),
+    settings: &[
+        Setting::new(
+            "nomad.addresses",
+            &Field::new(
+                |c| &mut c.addresses,
+                List {
+                    what: "addresses of Nomad agents",
+                    example: "http://10.0.0.1:4646",
+                    is_valid: |text| text.parse::<tidings_nomad_client::Address>().is_ok(),
+                },
+            ),
+            "Addresses of Nomad agents of the cluster. The leader uses one until it stops \
+             answering, then the next. Without an address, no cluster is followed.",
+        ),
+        Setting::new(
+            "nomad.token",
+            &Field::new(|c| &mut c.token, OrOff(Secret)),
+            "ACL token, if Nomad's access control is enabled: a management token, or a token \
+             that may read jobs and nodes together with a matching list in `nomad.topics`.",
+        ),
+        Setting::new(
+            "nomad.token_file",
+            &Field::new(|c| &mut c.token_file, OrOff(File)),
+            "File with the ACL token, read before each request.",
+        ),
+        Setting::new(
+            "nomad.regions",
+            &Field::new(
+                |c| &mut c.regions,
+                List {
+                    what: "names of regions",
+                    example: "global",
+                    is_valid: |text| !text.is_empty() && !text.contains('/'),
+                },
+            ),
+            "Regions to follow. By default, this is the region of the Nomad agents. With several \
+             regions, namespaces on the timeline begin with the region: `eu/default`.",
+        ),
+        Setting::new(
+            "nomad.namespace",
+            &Field::new(|c| &mut c.namespace, OrOff(Text)),
+            "The only Nomad namespace to follow. `\"off\"` follows all namespaces.",
+        ),
+        Setting::new(
+            "nomad.topics",
+            &Field::new(
+                |c| &mut c.topics,
+                List {
+                    what: "topics of Nomad",
+                    example: "Allocation",
+                    is_valid: |text| !text.is_empty() && !text.contains([':', '*']),
+                },
+            ),
+            "Topics to follow. By default, these are all topics, which requires a management \
+             token if Nomad's access control is enabled.",
+        ),
+        Setting::new(
+            "nomad.compare_every",
+            &Field::new(|c| &mut c.compare_every, TimeSpan(SECOND..=DAY)),
+            "Interval at which all of Nomad's objects are listed and compared with the state, \
+             even if nothing indicates a missed event. Most deletions are found only by this \
+             comparison.",
+        ),
+        Setting::new(
+            "nomad.tls_ca",
+            &Field::new(|c| &mut c.tls_ca, OrOff(File)),
+            "PEM file with the CA certificates to trust for Nomad agents. `\"off\"` uses the \
+             system's CA certificates.",
+        ),
+        Setting::new(
+            "nomad.tls_cert",
+            &Field::new(|c| &mut c.tls_cert, OrOff(File)),
+            "PEM file with this server's client certificate, if the Nomad agents require one.",
+        ),
+        Setting::new(
+            "nomad.tls_key",
+            &Field::new(|c| &mut c.tls_key, OrOff(File)),
+            "PEM file with the private key of `nomad.tls_cert`.",
+        ),
+        Setting::new(
+            "nomad.tls_server_name",
+            &Field::new(|c| &mut c.tls_server_name, OrOff(Text)),
+            "Name in the certificates of the Nomad agents, such as `server.global.nomad`. \
+             `\"off\"` expects the host of the address.",
+        ),
+        Setting::new(
+            "nomad.task_logs",
+            &Field::new(|c| &mut c.task_logs, OrOff(File)),
+            "Configuration file of `tidings logs run`. If it is set, this agent collects the \
+             logs of the Nomad tasks on its node: see `docs/logs.md`.",
+        ),
+    ],
+};
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+    use tidings_event::Limits;
+
+    use super::*;
+
+    fn cluster(regions: &[&str]) -> NomadConfig {
+        NomadConfig {
+            addresses: vec!["http://127.0.0.1:1".to_owned()],
+            regions: regions.iter().map(ToString::to_string).collect(),
+            ..NomadConfig::default()
+        }
+    }
+
+    fn names_and_regions(config: &NomadConfig) -> Value {
+        let host = Host {
+            node_name: "server-1".to_owned(),
+            limits: Limits::default(),
+        };
+        let status = config.instances(&host).unwrap().status_section();
+        let instances = status.as_array().unwrap().iter();
+        instances
+            .map(|it| json!([it["Name"], it["Region"]]))
+            .collect()
+    }
+
+    #[tokio::test]
+    async fn each_region_of_each_cluster_is_an_instance() {
+        assert_eq!(names_and_regions(&NomadConfig::default()), json!([]));
+        let mut config = cluster(&[]);
+        config.clusters.insert("a".to_owned(), cluster(&["eu"]));
+        config
+            .clusters
+            .insert("b".to_owned(), cluster(&["eu", "us"]));
+        assert_eq!(
+            names_and_regions(&config),
+            json!([["", null], ["a", "eu"], ["b/eu", "eu"], ["b/us", "us"]])
+        );
+    }
+}
