@@ -49,6 +49,28 @@ fn reference_page_contains_all_settings() {
 }
 
 #[test]
+fn reference_has_one_row_of_four_cells_for_each_setting() {
+    let (reference, sample) = (reference(), sample());
+    let rows: Vec<&str> = reference
+        .lines()
+        .filter(|it| it.starts_with("| `"))
+        .collect();
+    for row in &rows {
+        assert_eq!(row.replace("\\|", "").matches('|').count(), 5, "{row}");
+    }
+    // The sample has `node.name` in a comment.
+    let is_setting = |line: &&str| line.starts_with(char::is_alphabetic);
+    assert_eq!(rows.len(), sample.lines().filter(is_setting).count() + 1);
+    for start in [
+        "| `node.data_dir`, flag `--data-dir` | `\"/var/lib/tidings\"` | directory | Directory for",
+        "| `stream.enabled` (*reload*) | `true` | `true` or `false` | ",
+        "| `nomad.compare_every` | `\"10m\"` | duration, `1s` to `1d` | Interval",
+    ] {
+        assert!(rows.iter().any(|row| row.starts_with(start)), "{start}");
+    }
+}
+
+#[test]
 fn sample_file_loads_as_the_defaults() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("tidings.toml");

@@ -65,7 +65,7 @@ pub fn sample() -> String {
     out
 }
 
-/// The reference in `docs/configuration.md`.
+/// The reference in `docs/configuration.md`: a table for each section.
 pub fn reference() -> String {
     let defaults = documented_defaults();
     let links = SECTIONS
@@ -74,37 +74,23 @@ pub fn reference() -> String {
     let mut out = links.collect::<Vec<_>>().join(" · ");
     out.push('\n');
     for section in SECTIONS {
-        let _ = write!(
+        let _ = writeln!(
             out,
-            "\n### `[{}]`\n\n{}\n",
+            "\n### `[{}]`\n\n{}\n\n| setting | default | values | meaning |\n| --- | --- | --- | --- |",
             section.name, section.description
         );
         for setting in section.settings {
+            let mut name = format!("`{}`", setting.name);
+            name.extend(setting.flag.map(|flag| format!(", flag `{flag}`")));
+            name.extend(setting.is_reloadable.then_some(" (*reload*)"));
             let default = match setting.name {
                 "node.name" => "the host's name".to_owned(),
                 _ => format!("`{}`", setting.to_toml(&defaults)),
             };
-            let flag = setting
-                .flag
-                .map(|flag| format!(", flag `{flag}`"))
-                .unwrap_or_default();
-            let change = match setting.is_reloadable {
-                true => "reload",
-                false => "restart",
-            };
-            let _ = write!(
-                out,
-                "\n#### `{}`\n\n\
-                 {}\n\n\
-                 - Value: {}\n\
-                 - Default: {default}\n\
-                 - Variable: `{}`{flag}\n\
-                 - To change it: {change}\n",
-                setting.name,
-                setting.description,
-                setting.field.accepted_values(),
-                setting.variable(),
-            );
+            let values = setting.field.accepted_values();
+            let cells = [&*name, &*default, &*values, setting.description];
+            let cells = cells.map(|cell| cell.replace('|', "\\|").replace('\n', " "));
+            let _ = writeln!(out, "| {} |", cells.join(" | "));
         }
     }
     out
