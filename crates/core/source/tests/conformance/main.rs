@@ -146,6 +146,28 @@ async fn pages_are_stored_before_the_list_is_complete_but_do_not_move_the_cursor
 }
 
 #[tokio::test]
+async fn leader_that_inherits_an_unfinished_list_reports_its_own_gap() {
+    let (server, timeline) = (ApiServer::default(), Timeline::open().await);
+    let follower = server.lead(&timeline).await;
+    server.truncate_lists(true);
+    for key in ["a", "b", "c"] {
+        server.put("default", key, 1);
+    }
+    server.forget_changes();
+    let first_page = [("a", 1), ("b", 1)];
+    timeline.until_objects::<ApiServer>(&first_page).await;
+    follower.stop().await;
+
+    server.truncate_lists(false);
+    server.put("default", "a", 2);
+    let _follower = server.lead(&timeline).await;
+    let objects = [("a", 2), ("b", 1), ("c", 1)];
+    timeline.until_objects::<ApiServer>(&objects).await;
+    let reasons = timeline.gap_reasons().await;
+    assert_eq!(reasons, ["stream_interrupted", "follower_away"]);
+}
+
+#[tokio::test]
 async fn equal_version_in_a_recreated_cluster_is_another_object() {
     let (server, timeline) = (ApiServer::default(), Timeline::open().await);
     server.put("default", "a", 1);

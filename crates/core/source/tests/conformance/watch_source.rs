@@ -75,7 +75,8 @@ pub struct Position {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Progress {
-    kinds: BTreeMap<String, Position>,
+    /// `None` if the position has expired. A kind that was never listed has no entry.
+    kinds: BTreeMap<String, Option<Position>>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -146,7 +147,7 @@ impl ExampleTracker {
         line: Line,
         now: Timestamp,
     ) {
-        let Some(position) = self.received.kinds.get_mut(kind.0) else {
+        let Some(Some(position)) = self.received.kinds.get_mut(kind.0) else {
             return;
         };
         let (event_type, state, object): (_, fn(Bytes) -> ObjectState, _) = match line {
@@ -210,12 +211,19 @@ impl Tracker<Example> for ExampleTracker {
         *self.watches.entry(kind).or_default() += 1;
         if *follower.cursor.notes.cluster.get_or_insert(cluster) != cluster {
             self.new_cluster = Some(cluster);
-        } else if let Some(position) = self.received.kinds.get(kind.0) {
-            if position.namespace == namespace {
-                let _ = reply.send(position.clone());
-                return Some(WatchState::Settled);
+        } else {
+            match self.received.kinds.get(kind.0) {
+                Some(Some(position)) if position.namespace == namespace => {
+                    let _ = reply.send(position.clone());
+                    return Some(WatchState::Settled);
+                }
+                Some(Some(_)) => self.expire(follower, kind, GapReason::PermissionDenied, now),
+                // The previous leader did not finish its list. A gap that it reported ends before this one.
+                Some(None) if self.watches[&kind] == 1 => {
+                    self.expire(follower, kind, GapReason::FollowerAway, now);
+                }
+                _ => {}
             }
-            self.expire(follower, kind, GapReason::PermissionDenied, now);
         }
         self.waiting.insert(kind, reply);
         self.has_unlisted_watch = true;
@@ -228,10 +236,7 @@ impl Tracker<Example> for ExampleTracker {
         progress: &mut Progress,
         (kind, to): &(ObjectKind, Option<Position>),
     ) -> bool {
-        match to {
-            Some(position) => progress.kinds.insert(kind.0.to_owned(), position.clone()),
-            None => progress.kinds.remove(kind.0),
-        };
+        progress.kinds.insert(kind.0.to_owned(), to.clone());
         to.is_some()
     }
 
