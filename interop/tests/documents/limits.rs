@@ -19,6 +19,7 @@ clients tidings RETRY_TIME_ONE `tidings publish` for {},
 clients tidings RETRY_TIME_LINES {} with `--ndjson`
 command-line tidings COLLECTED_BYTES_MAX `--limit` may have {},
 command-line tidings STEP_ROWS_MAX up to {} rows
+compatibility/nomad http/api LIST_BYTES_MAX One over {} gets
 counters core/counters COUNTERS_MAX There can be {} counters
 counters core/counters TOPICS_MAX each with {} topics
 counters core/counters BY_FIELDS_MAX and {} fields
@@ -62,6 +63,8 @@ events-socket edge/events-socket CONNECTIONS_MAX accepts {} connections
 events-socket edge/events-socket WRITE_TIMEOUT disconnects after {}.
 events-socket edge/events-socket HOLD_MAX_DEFAULT After {} it responds
 gluster gluster RECEIVE_BUFFER_BYTES a buffer of {} for
+gossip serf/gossip RETAINED_BYTES_MAX newest {} of events
+gossip serf/gossip STORED_BYTES_MAX and {} of long payloads
 http-api core/timeline REPORT_WINDOW_S saw it within {},
 http-api core/event TERMS_MAX at most {} terms
 http-api core/event SEARCH_BYTES_MAX terms and {} bytes
@@ -85,6 +88,15 @@ logs-reference nomad/logs LOKI_LINE_BYTES_MAX default: {} for Loki
 nomad nomad NAMESPACE_STREAMS_MAX at most {} are streamed
 nomad nomad UNCHUNKED_IDLE_TIMEOUT otherwise after {}.
 nomad nomad/client LINE_BYTES_MAX A frame exceeded {}.
+operations core/timeline ENTRY_OVERHEAD_BYTES with {} bytes of overhead
+operations core/raft STEP_DOWN_INTERVAL at most every {}.
+operations core/raft CACHE_BYTES_MAX for other servers ({})
+operations http/api SENT_LISTS_BYTES_MAX lists of the state ({})
+operations http/api FREE_ATTEMPTS {} wrong tokens from
+relays edge/relay ANSWER_TIMEOUT unanswered for {} or
+relays edge/relay QUESTION_EXTRA may take {},
+relays edge/spool REJECTED_BYTES_MAX at {}, the relay stops
+relays core/timeline PUBLISHER_EXPIRY_DAYS after more than {} days
 severity core/event RULE_BYTES_MAX a type can have {},
 severity core/event NAMES_MAX {} names in their paths
 severity core/event TEXT_CHARS_MAX cut after {} characters

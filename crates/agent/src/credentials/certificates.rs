@@ -67,7 +67,7 @@ pub(crate) fn peers_tls(config: &Config) -> Result<Option<PeersTls>, StartError>
         return Ok(None);
     };
     let derived = PeersTls::from_secrets([file.token.as_str()]).map_err(failed)?;
-    // Agents only find servers there, and show their own token to the HTTP API.
+    // Relays use the peer port only for discovery, and authenticate at the HTTP API with their own token.
     Ok(Some(derived.with_open_discovery()))
 }
 
