@@ -1,7 +1,6 @@
 use serde::{Deserialize, Serialize};
+use tidings_api_types::access::policies::{Level, Permission, Policy, Right, Rights, Rule};
 use tidings_event::{EventView, Visibility};
-
-use crate::policy::{Level, Permission, Policy, Right, Rights, Rule};
 
 /// Topics that a wildcard does not include, because their events concern access to the cluster, or because Nomad
 /// requires more than the right to read jobs for them. A rule has to name them.
@@ -84,7 +83,7 @@ impl Grants {
         for rule in &self.rules {
             let is_denial = rule.permissions.contains(&Permission::Deny);
             let is_relevant = is_denial || rule.permissions.contains(&permission);
-            if !is_relevant || !rule.matches(namespace, topic, key) {
+            if !is_relevant || !applies_to(rule, namespace, topic, key) {
                 continue;
             }
             if is_denial {
@@ -107,7 +106,7 @@ impl Grants {
         self.is_unlimited
             || self.rules.iter().any(|rule| {
                 rule.permissions.contains(&permission)
-                    && (rule.includes_unnamed()
+                    && (includes_unnamed(rule)
                         || namespace.is_none_or(|name| is_match(&rule.namespace, name)))
                     && topic.is_none_or(|topic| {
                         rule.topic == topic
@@ -129,14 +128,14 @@ impl Grants {
         let permits = |rule: &Rule| {
             rule.permissions.contains(&Permission::Read)
                 && rule.key_prefix.is_empty()
-                && namespace.map_or(rule.namespace == "*", |name| rule.has_namespace(name))
+                && namespace.map_or(rule.namespace == "*", |name| has_namespace(rule, name))
                 && topic.map_or(rule.topic == "*", |topic| {
                     rule.topic == topic || (is_match(&rule.topic, topic) && !is_sensitive(topic))
                 })
         };
         let denies = |rule: &Rule| {
             rule.permissions.contains(&Permission::Deny)
-                && namespace.is_none_or(|name| rule.has_namespace(name))
+                && namespace.is_none_or(|name| has_namespace(rule, name))
                 && topic.is_none_or(|topic| is_match(&rule.topic, topic))
         };
         self.is_unlimited || (self.rules.iter().any(permits) && !self.rules.iter().any(denies))
@@ -159,34 +158,32 @@ impl Visibility for Grants {
         let for_other_keys = permits("");
         let is_uniform = (self.rules.iter())
             .filter(|rule| {
-                !rule.key_prefix.is_empty() && rule.matches(namespace, topic, &rule.key_prefix)
+                !rule.key_prefix.is_empty() && applies_to(rule, namespace, topic, &rule.key_prefix)
             })
             .all(|rule| permits(&rule.key_prefix) == for_other_keys);
         is_uniform.then_some(for_other_keys)
     }
 }
 
-impl Rule {
-    fn matches(&self, namespace: &str, topic: &str, key: &str) -> bool {
-        is_match(&self.topic, topic)
-            && key.starts_with(&self.key_prefix)
-            && self.has_namespace(namespace)
-    }
+fn applies_to(rule: &Rule, namespace: &str, topic: &str, key: &str) -> bool {
+    is_match(&rule.topic, topic)
+        && key.starts_with(&rule.key_prefix)
+        && has_namespace(rule, namespace)
+}
 
-    fn has_namespace(&self, namespace: &str) -> bool {
-        match namespace.is_empty() {
-            true => self.includes_unnamed(),
-            false => is_match(&self.namespace, namespace),
-        }
-    }
-
-    /// Whether the rule is for events without a namespace. They concern the whole cluster, not one team.
-    fn includes_unnamed(&self) -> bool {
-        self.namespace.is_empty() || self.namespace == "*"
+fn has_namespace(rule: &Rule, namespace: &str) -> bool {
+    match namespace.is_empty() {
+        true => includes_unnamed(rule),
+        false => is_match(&rule.namespace, namespace),
     }
 }
 
-/// Whether a text equals the pattern, or begins with what stands before its `*`.
+/// Whether the rule is for events without a namespace. They concern the whole cluster, not one team.
+fn includes_unnamed(rule: &Rule) -> bool {
+    rule.namespace.is_empty() || rule.namespace == "*"
+}
+
+/// Whether a text equals the pattern, or has the prefix before its `*`.
 fn is_match(pattern: &str, text: &str) -> bool {
     match pattern.strip_suffix('*') {
         Some(beginning) => text.starts_with(beginning),

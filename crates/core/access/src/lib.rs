@@ -8,20 +8,19 @@
 //!
 //! Tokens and policies are records of the timeline, so all servers know them. Nothing here does I/O or reads a clock.
 
-mod claims;
 mod grants;
-mod issuer;
 mod owner;
-mod policy;
 mod records;
 mod token;
 
 pub use grants::{Grants, SENSITIVE_TOPICS};
-pub use issuer::{ISSUER_PREFIX, ISSUERS_MAX, Issuer, IssuerError, IssuerGrant};
 pub use owner::{Owner, Ownership, access_records};
-pub use policy::{Level, Permission, Policy, PolicyError, RESERVED_TOPICS, Right, Rights, Rule};
 pub use records::{
-    ANONYMOUS_POLICY, POLICIES_MAX, POLICY_PREFIX, TOKEN_PREFIX, TOKENS_MAX, find_policy,
-    grants_of, is_built_in, policy_record, token_record,
+    ANONYMOUS_POLICY, ISSUER_PREFIX, ISSUERS_MAX, POLICIES_MAX, POLICY_PREFIX, TOKEN_PREFIX,
+    TOKENS_MAX, find_issuer, find_policy, grants_of, is_built_in, policy_record, token_record,
+};
+pub use tidings_api_types::access::issuers::{Issuer, IssuerError, IssuerGrant};
+pub use tidings_api_types::access::policies::{
+    Level, Permission, Policy, PolicyError, RESERVED_TOPICS, Right, Rights, Rule,
 };
 pub use token::{Creator, NewToken, Secret, Token, TokenError};

@@ -6,14 +6,16 @@
 use std::sync::Arc;
 
 use serde::Deserialize;
+use tidings_api_types::access::policies::Permission;
 use tidings_api_types::webhooks::{self, OwnerKind};
 use tidings_event::{DEFAULT_NAMESPACE, Timestamp};
 use tidings_timeline::{RecordKind, StateView};
 
 use crate::grants::Grants;
-use crate::issuer::{ISSUER_PREFIX, Issuer};
-use crate::policy::Permission;
-use crate::records::{ANONYMOUS_POLICY, POLICY_PREFIX, TOKEN_PREFIX, find_policy, grants_of};
+use crate::records::{
+    ANONYMOUS_POLICY, ISSUER_PREFIX, POLICY_PREFIX, TOKEN_PREFIX, find_issuer, find_policy,
+    grants_of,
+};
 use crate::token::{Creator, Token};
 
 /// Prefix of the accessor IDs of applications, which are also the names of their records.
@@ -149,7 +151,7 @@ impl Owner {
             }
             OwnerKind::Issuer => {
                 let name = accessor.split('/').nth(1).unwrap_or_default();
-                let issuer = Issuer::find(view, name);
+                let issuer = find_issuer(view, name);
                 let issuer = issuer.ok_or_else(|| format!("the issuer {name} was removed"))?;
                 let is_granted = |it: &String| {
                     issuer

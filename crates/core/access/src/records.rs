@@ -1,11 +1,16 @@
 //! Tokens and policies as records of the timeline.
 
+use tidings_api_types::access::issuers::Issuer;
+use tidings_api_types::access::policies::{Level, Permission, Policy, Rights, Rule};
 use tidings_timeline::StateView;
 
 use crate::grants::Grants;
-use crate::policy::{Level, Permission, Policy, Rights, Rule};
 use crate::token::Token;
 
+/// Prefix of the names of issuers' records. Stored in the timeline, so it must not change.
+pub const ISSUER_PREFIX: &str = "issuer/";
+/// Number of issuers.
+pub const ISSUERS_MAX: usize = 100;
 /// Prefix of the names of tokens' records. Stored in the timeline, so it must not change.
 pub const TOKEN_PREFIX: &str = "token/";
 /// Prefix of the names of policies' records. Stored in the timeline, so it must not change.
@@ -97,4 +102,9 @@ fn rule(permissions: Vec<Permission>) -> Rule {
         key_prefix: String::new(),
         permissions,
     }
+}
+
+/// Finds an issuer.
+pub fn find_issuer(view: &StateView, name: &str) -> Option<Issuer> {
+    serde_json::from_slice(&view.record(&format!("{ISSUER_PREFIX}{name}"))?.value).ok()
 }

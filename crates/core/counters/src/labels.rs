@@ -7,7 +7,7 @@ const VALUE_BYTES_MAX: usize = 128;
 
 /// A valid and distinct label name for each field. Paths keep the prefix `payload_`, so that none collides with
 /// Prometheus's own `job` and `instance`, or with `counter`.
-pub(crate) fn label_names(fields: &[String]) -> Vec<String> {
+pub fn label_names(fields: &[String]) -> Vec<String> {
     let mut names: Vec<String> = Vec::new();
     for field in fields {
         let field = match field.parse::<GroupField>() {

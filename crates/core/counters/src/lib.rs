@@ -26,9 +26,11 @@ mod stored_counter;
 mod tally;
 
 pub use counters::Counters;
-pub use definition::{CounterDefinition, CounterError};
+pub use definition::CounterError;
 pub use event_totals::EVENT_KINDS_MAX;
+pub use labels::label_names;
 pub use report::{CounterReport, GroupReport, KindReport, Report};
 pub use source::CounterSource;
 pub use stored_counter::{COUNTERS_MAX, StoredCounter};
 pub use tally::{ALL_GROUPS_MAX, GROUPS_MAX};
+pub use tidings_api_types::counters::CounterDefinition;

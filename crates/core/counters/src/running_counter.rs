@@ -284,7 +284,7 @@ fn compile(
         return Err(problem.clone());
     }
     let definition = &stored.definition;
-    let compiled = definition.compile().map_err(|error| error.to_string())?;
+    let compiled = CompiledDefinition::new(definition).map_err(|error| error.to_string())?;
     let mut hidden_topics = Vec::new();
     if definition.topic_names().any(|name| name.is_none()) {
         hidden_topics.extend(SENSITIVE_TOPICS);

@@ -1,11 +1,12 @@
 use serde::{Deserialize, Serialize};
 use tidings_access::{Creator, Grants, Owner, Ownership};
+use tidings_api_types::counters::CounterDefinition;
 use tidings_event::{Index, Timestamp};
 use tidings_timeline::{CommandGroup, RecordChange, StateView};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::checkpoint::Checkpoint;
-use crate::definition::{CounterDefinition, CounterError};
+use crate::definition::{CompiledDefinition, CounterError};
 
 /// Prefix of the names of counters' records. Stored in the timeline, so it must not change.
 pub(crate) const RECORD_PREFIX: &str = "counter/";
@@ -88,7 +89,7 @@ impl StoredCounter {
                  with a letter or digit first"
             )));
         }
-        self.definition.compile()?;
+        CompiledDefinition::new(&self.definition)?;
         let version = version_of(view, &self.name);
         if version == 0 && view.record_kind(RECORD_PREFIX).count >= COUNTERS_MAX {
             let limit = COUNTERS_MAX;

@@ -7,12 +7,13 @@ use std::sync::Arc;
 use jsonschema::Validator;
 use serde_json::Value;
 use thiserror::Error;
+use tidings_api_types::catalog::RegisteredType;
 use tidings_event::NewEvent;
 use tidings_timeline::{RecordKind, StateView};
 use tracing::warn;
 
 use crate::registered_type::{
-    RECORD_NAME_PREFIX, RegisteredType, place_or_root, registered_type_records, type_records,
+    RECORD_NAME_PREFIX, compile_schema, place_or_root, registered_type_records, type_records,
 };
 use crate::type_cache::{CompiledTypes, TypeCache};
 
@@ -110,7 +111,7 @@ impl CompiledTypes for Arc<PayloadValidators> {
     fn compile(topic: &str, r#type: &str, json: &[u8]) -> Option<Validator> {
         // A type that a newer version stored in another format is not validated.
         let registered = serde_json::from_slice::<RegisteredType>(json).ok();
-        let validator = registered.filter(|it| it.check)?.validator();
+        let validator = compile_schema(&registered.filter(|it| it.check)?);
         validator.unwrap_or_else(|error| {
             // A server of another version accepted this schema.
             warn!(
@@ -146,7 +147,7 @@ mod tests {
     use tidings_timeline::{Batch, CommandGroup, RecordChange, Settings, StateMachine};
 
     use super::*;
-    use crate::type_record_name;
+    use crate::{type_record, type_record_name};
 
     fn registered(schema: Value, check: bool) -> RegisteredType {
         RegisteredType {
@@ -227,14 +228,14 @@ mod tests {
         let schema = json!({ "type": "object" });
         let name = type_record_name("Backup", "Done");
         for (check, rejected) in [(false, false), (true, true)] {
-            let record = registered(schema.clone(), check).to_record().unwrap();
+            let record = type_record(&registered(schema.clone(), check)).unwrap();
             write(&mut machine, &name, Some(&record));
             assert_eq!(is_rejected(&machine), rejected);
         }
         // Only a change of this type compiles its validator again.
         let compiled = |validators: &PayloadValidators| Arc::clone(&validators.0["Backup"]["Done"]);
         let first = compiled(&validators.latest());
-        let other = registered(schema.clone(), true).to_record().unwrap();
+        let other = type_record(&registered(schema.clone(), true)).unwrap();
         write(
             &mut machine,
             &type_record_name("Backup", "Begun"),
@@ -258,7 +259,7 @@ mod tests {
             json!({ "not": { "$ref": "#" } }),
         ] {
             let registered = registered(schema, true);
-            registered.to_record().unwrap();
+            type_record(&registered).unwrap();
             let payload = event("{}");
             let checked = validators_of(registered).check(&[NewEvent::parse(&payload).unwrap()]);
             assert_eq!(checked, Ok(()));

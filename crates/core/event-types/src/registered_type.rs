@@ -1,7 +1,7 @@
 use jsonschema::{PatternOptions, Validator};
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use thiserror::Error;
+use tidings_api_types::catalog::RegisteredType;
 use tidings_event::{Rule, RuleError};
 use tidings_timeline::{RECORD_VALUE_BYTES_MAX, RecordKind, StateView};
 
@@ -20,30 +20,6 @@ pub const TYPES_MAX: usize = 4_096;
 /// Maximum size of a compiled regular expression of a schema, in bytes. The default of
 /// `RegexBuilder::size_limit` is 10 MiB.
 const PATTERN_BYTES_MAX: usize = 1 << 20;
-
-/// A registered event type.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase", deny_unknown_fields)]
-pub struct RegisteredType {
-    /// Topic of its events.
-    #[serde(default)]
-    pub topic: String,
-    /// Type of its events.
-    #[serde(default, rename = "Type")]
-    pub r#type: String,
-    /// What an event of this type means, for readers who have to decide what to do.
-    #[serde(default)]
-    pub means: String,
-    /// JSON Schema of the payloads; `null` if there is none.
-    #[serde(default)]
-    pub schema: Value,
-    /// Whether events with an invalid payload are rejected.
-    #[serde(default)]
-    pub check: bool,
-    /// How sentence, severity, subject and node follow from its events; `null` if it has no rules.
-    #[serde(default, skip_serializing_if = "Value::is_null")]
-    pub rules: Value,
-}
 
 /// Why a type cannot be registered.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -75,69 +51,69 @@ pub enum RegisterTypeError {
     TooMany,
 }
 
-impl RegisteredType {
-    /// Serializes the type as the value of its record, which lacks the rules.
-    ///
-    /// # Errors
-    /// [`RegisterTypeError`] when the type is invalid.
-    pub fn to_record(&self) -> Result<Vec<u8>, RegisterTypeError> {
-        if self.check && self.schema.is_null() {
-            return Err(RegisterTypeError::NothingToCheck);
-        }
-        self.validator()?;
-        let without_rules = RegisteredType {
-            rules: Value::Null,
-            ..self.clone()
-        };
-        let record = serde_json::to_vec(&without_rules).expect("plain data is always JSON");
-        match record.len() {
-            bytes if bytes > RECORD_VALUE_BYTES_MAX => Err(RegisterTypeError::TooLarge { bytes }),
-            _ => Ok(record),
-        }
+/// Serializes the type as the value of its record, which lacks the rules.
+///
+/// # Errors
+/// [`RegisterTypeError`] when the type is invalid.
+pub fn type_record(registered: &RegisteredType) -> Result<Vec<u8>, RegisterTypeError> {
+    if registered.check && registered.schema.is_null() {
+        return Err(RegisterTypeError::NothingToCheck);
     }
+    compile_schema(registered)?;
+    let without_rules = RegisteredType {
+        rules: Value::Null,
+        ..registered.clone()
+    };
+    let record = serde_json::to_vec(&without_rules).expect("plain data is always JSON");
+    match record.len() {
+        bytes if bytes > RECORD_VALUE_BYTES_MAX => Err(RegisterTypeError::TooLarge { bytes }),
+        _ => Ok(record),
+    }
+}
 
-    /// Serializes the rules as the value of their record; `None` if there are none.
-    ///
-    /// # Errors
-    /// [`RegisterTypeError::Rules`] when they are invalid.
-    pub fn to_rules_record(&self) -> Result<Option<Vec<u8>>, RegisterTypeError> {
-        if self.rules.is_null() {
-            return Ok(None);
-        }
-        Rule::parse(&self.rules)?;
-        Ok(Some(self.rules.to_string().into_bytes()))
+/// Serializes the rules as the value of their record; `None` if there are none.
+///
+/// # Errors
+/// [`RegisterTypeError::Rules`] when they are invalid.
+pub fn rules_record(registered: &RegisteredType) -> Result<Option<Vec<u8>>, RegisterTypeError> {
+    if registered.rules.is_null() {
+        return Ok(None);
     }
+    Rule::parse(&registered.rules)?;
+    Ok(Some(registered.rules.to_string().into_bytes()))
+}
 
-    /// The type with the rules that this state has for it.
-    pub fn with_rules_from(self, view: &StateView) -> RegisteredType {
-        let record = view.record(&rules_record_name(&self.topic, &self.r#type));
-        let rules = record.and_then(|record| serde_json::from_slice(&record.value).ok());
-        RegisteredType {
-            rules: rules.unwrap_or_default(),
-            ..self
-        }
+/// The type with the rules that this state has for it.
+pub fn with_rules_from(registered: RegisteredType, view: &StateView) -> RegisteredType {
+    let record = view.record(&rules_record_name(&registered.topic, &registered.r#type));
+    let rules = record.and_then(|record| serde_json::from_slice(&record.value).ok());
+    RegisteredType {
+        rules: rules.unwrap_or_default(),
+        ..registered
     }
+}
 
-    /// Compiles the schema; `None` if there is none.
-    pub(crate) fn validator(&self) -> Result<Option<Validator>, RegisterTypeError> {
-        if self.schema.is_null() {
-            return Ok(None);
-        }
-        let patterns = PatternOptions::regex()
-            .size_limit(PATTERN_BYTES_MAX)
-            .dfa_size_limit(PATTERN_BYTES_MAX);
-        let validator = jsonschema::options()
-            .offline()
-            // The `regex` engine takes linear time, whatever the pattern.
-            .with_pattern_options(patterns)
-            .build(&self.schema);
-        validator
-            .map(Some)
-            .map_err(|error| RegisterTypeError::Schema {
-                place: place_or_root(error.instance_path().as_str()),
-                problem: error.to_string(),
-            })
+/// Compiles the schema; `None` if there is none.
+pub(crate) fn compile_schema(
+    registered: &RegisteredType,
+) -> Result<Option<Validator>, RegisterTypeError> {
+    if registered.schema.is_null() {
+        return Ok(None);
     }
+    let patterns = PatternOptions::regex()
+        .size_limit(PATTERN_BYTES_MAX)
+        .dfa_size_limit(PATTERN_BYTES_MAX);
+    let validator = jsonschema::options()
+        .offline()
+        // The `regex` engine takes linear time, whatever the pattern.
+        .with_pattern_options(patterns)
+        .build(&registered.schema);
+    validator
+        .map(Some)
+        .map_err(|error| RegisterTypeError::Schema {
+            place: place_or_root(error.instance_path().as_str()),
+            problem: error.to_string(),
+        })
 }
 
 /// Formats a JSON Pointer for messages.
@@ -207,9 +183,9 @@ mod tests {
 
     #[test]
     fn invalid_and_external_schemas_are_rejected() {
-        of(json!({ "type": "object" })).to_record().unwrap();
+        type_record(&of(json!({ "type": "object" }))).unwrap();
         assert_eq!(
-            of(Value::Null).to_record(),
+            type_record(&of(Value::Null)),
             Err(RegisterTypeError::NothingToCheck)
         );
         for (schema, at) in [
@@ -219,7 +195,7 @@ mod tests {
                 "/properties/a/minimum",
             ),
         ] {
-            let error = of(schema).to_record().unwrap_err().to_string();
+            let error = type_record(&of(schema)).unwrap_err().to_string();
             assert!(error.ends_with(&format!("at {at}")), "{error}");
         }
         // References are not fetched, and patterns must be safe to run on any input.
@@ -229,7 +205,7 @@ mod tests {
             json!({ "pattern": "(?=a)b" }),
             json!({ "pattern": "((a{1000}){1000}){1000}" }),
         ] {
-            let error = of(schema.clone()).to_record().unwrap_err();
+            let error = type_record(&of(schema.clone())).unwrap_err();
             assert!(
                 matches!(error, RegisterTypeError::Schema { .. }),
                 "{schema}"
@@ -237,7 +213,7 @@ mod tests {
         }
         let long = of(json!({ "description": "x".repeat(RECORD_VALUE_BYTES_MAX) }));
         assert!(matches!(
-            long.to_record(),
+            type_record(&long),
             Err(RegisterTypeError::TooLarge { .. })
         ));
     }

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use serde_json::Value;
+use tidings_api_types::catalog::RegisteredType;
 use tidings_event::{CurrentRules, Rule, Rules};
 use tidings_timeline::StateView;
 use tracing::warn;
 
 use crate::registered_type::{
-    RULES_NAME_PREFIX, RegisteredType, registered_type_records, type_record_name, type_records,
+    RULES_NAME_PREFIX, registered_type_records, type_record_name, type_records,
 };
 use crate::type_cache::{CompiledTypes, TypeCache};
 
@@ -70,7 +71,7 @@ mod tests {
     use tidings_timeline::{Batch, CommandGroup, RecordChange, Settings, StateMachine};
 
     use super::*;
-    use crate::rules_record_name;
+    use crate::{rules_record, rules_record_name, type_record};
 
     #[test]
     fn rules_apply_while_their_type_is_registered() {
@@ -90,13 +91,13 @@ mod tests {
         };
         let registered = json!({ "Rules": { "severity": "error" } });
         let registered: RegisteredType = serde_json::from_value(registered).unwrap();
-        let record = registered.to_record().unwrap();
+        let record = type_record(&registered).unwrap();
         // The fields that earlier versions accept.
         let fields = r#"{"Topic":"","Type":"","Means":"","Schema":null,"Check":false}"#;
         assert_eq!(record, fields.as_bytes());
         let of_type = type_record_name("Backup", "Failed");
         let of_rules = rules_record_name("Backup", "Failed");
-        let rules = registered.to_rules_record().unwrap();
+        let rules = rules_record(&registered).unwrap();
         for (name, value, expected) in [
             (&of_type, Some(&record[..]), Severity::Info),
             (&of_rules, rules.as_deref(), Severity::Error),

@@ -29,6 +29,8 @@ mod nullable;
 #[cfg(test)]
 mod openapi;
 mod outcome;
+#[cfg(test)]
+mod released_responses;
 
 pub use error_code::ErrorCode;
 pub use extensible::Extensible;

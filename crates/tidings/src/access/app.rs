@@ -7,13 +7,13 @@ use anyhow::{Context as _, bail};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clap::{Args, Subcommand, ValueEnum};
-use serde_json::{Value, json};
+use tidings_api_types::access::applications::{self, ApplicationChange, ApplicationInfo};
 use tidings_client::Client;
 
 use crate::random_key::random_key;
 use crate::terminal::output::{self, OutputArgs};
 use crate::terminal::printable::printable;
-use crate::terminal::table::table;
+use crate::terminal::table::{printable_row, table};
 
 /// Verbs for applications.
 #[derive(Debug, Subcommand)]
@@ -115,23 +115,21 @@ pub async fn run(verb: AppVerb, client: Client) -> anyhow::Result<ExitCode> {
             })?;
         }
         AppVerb::Get(NameArgs { id, output }) => {
-            let applications = client.applications().await;
-            let applications =
-                applications.with_context(|| format!("cannot show application {id}"))?;
-            let mut all = self::applications(&applications);
-            let Some(application) = all.find(|application| application["Id"] == *id) else {
+            let list = client.list_applications().await;
+            let list = list.with_context(|| format!("cannot show application {id}"))?;
+            let Some(place) = list.applications.iter().position(|it| it.id == id) else {
                 bail!("there is no application {id}: `tidings app list` shows all");
             };
-            output::print_response(application, output, |application, _| {
-                render(&json!({ "Applications": [application] }))
+            // The JSON of the agent, so that it has the fields of later versions.
+            let json = &list.json()["Applications"][place];
+            output::print_response(json, output, |_, _| {
+                render(&list.applications[place..=place])
             })?;
         }
         AppVerb::List(ListArgs { output }) => {
-            let applications = client.applications().await;
-            let applications = applications.context("cannot list the applications")?;
-            output::print_response(&applications, output, |applications, _| {
-                render(applications)
-            })?;
+            let list = client.list_applications().await;
+            let list = list.context("cannot list the applications")?;
+            output::print_response(&list, output, |list, _| render(&list.applications))?;
         }
     }
     Ok(ExitCode::SUCCESS)
@@ -139,38 +137,36 @@ pub async fn run(verb: AppVerb, client: Client) -> anyhow::Result<ExitCode> {
 
 async fn add(args: AddArgs, client: &Client) -> anyhow::Result<()> {
     let id = &args.id;
-    let existing = client.applications().await;
+    let existing = client.list_applications().await;
     let existing = existing.context("cannot list the applications")?;
-    let is_new = applications(&existing).all(|it| it["Id"] != id.as_str());
+    let is_new = existing.applications.iter().all(|it| it.id != *id);
     let generated = match (&args.secret, is_new) {
         (None, true) => Some(URL_SAFE_NO_PAD.encode(random_key()?)),
         _ => None,
     };
     let given = args.secret.as_deref().map(read_secret).transpose()?;
-    let mut change = json!({});
-    if let Some(secret) = generated.as_ref().or(given.as_ref()) {
-        change["Secret"] = json!(secret);
-    }
-    if let Some(role) = args.role.as_ref().and_then(Role::to_possible_value) {
-        change["Role"] = json!(role.get_name());
-        // Policies would apply instead.
-        change["Policies"] = json!([]);
-    }
-    if !args.policies.is_empty() {
-        change["Policies"] = json!(args.policies);
-    }
-    let application = client.put_application(id, &change).await;
-    let mut application =
+    let change = ApplicationChange {
+        secret: generated.clone().or(given),
+        role: args.role.map(|role| match role {
+            Role::Read => applications::Role::Read,
+            Role::Write => applications::Role::Write,
+            Role::Operate => applications::Role::Operate,
+        }),
+        // A role removes the policies, which would apply instead.
+        policies: (args.role.is_some() || !args.policies.is_empty()).then_some(args.policies),
+    };
+    let application = client.set_application(id, &change).await;
+    let application =
         application.with_context(|| format!("cannot add or change application {id}"))?;
-    output::print_warning(&application);
+    let mut json = application.json().clone();
+    output::print_warning(&json);
     if let Some(secret) = &generated {
-        application["Secret"] = json!(secret);
+        json["Secret"] = secret.as_str().into();
     }
-    output::print_response(&application, args.output, |application, _| {
-        let permissions = match policies(application) {
+    output::print_response(&json, args.output, |_, _| {
+        let permissions = match application.policies.join(", ") {
             policies if policies.is_empty() => {
-                let role = application["Role"].as_str().unwrap_or_default();
-                format!("has the role {}", printable(role))
+                format!("has the role {}", printable(&role(&application)))
             }
             policies => format!("has the permissions of {}", printable(&policies)),
         };
@@ -196,30 +192,21 @@ fn read_secret(text: &str) -> anyhow::Result<String> {
     Ok(secret)
 }
 
-fn applications(response: &Value) -> impl Iterator<Item = &Value> {
-    response["Applications"].as_array().into_iter().flatten()
+fn role(application: &ApplicationInfo) -> String {
+    let role = application.role.as_ref().map(ToString::to_string);
+    role.unwrap_or_default()
 }
 
-/// The names of the application's policies, as text; empty if it has a role.
-fn policies(application: &Value) -> String {
-    let names = application["Policies"].as_array().into_iter().flatten();
-    names
-        .filter_map(Value::as_str)
-        .collect::<Vec<_>>()
-        .join(", ")
-}
-
-fn render(response: &Value) -> String {
-    let row = |application: &Value| {
-        let text = |field: &str| application[field].as_str().unwrap_or_default().to_owned();
-        let policies = policies(application);
+fn render(applications: &[ApplicationInfo]) -> String {
+    let row = |application: &ApplicationInfo| {
+        let policies = application.policies.join(", ");
         let role = match policies.is_empty() {
-            true => text("Role"),
+            true => role(application),
             false => String::new(),
         };
-        [text("Id"), role, policies].map(|cell| printable(&cell).into_owned())
+        printable_row([&application.id, &role, &policies])
     };
-    let rows: Vec<Vec<String>> = applications(response).map(|it| row(it).to_vec()).collect();
+    let rows: Vec<_> = applications.iter().map(row).collect();
     match rows.is_empty() {
         true => "There are no applications. Add one with: tidings app add NAME\n".to_owned(),
         false => table(&["ID", "ROLE", "POLICIES"], &rows),

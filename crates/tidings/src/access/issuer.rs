@@ -4,13 +4,13 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
-use serde_json::Value;
+use tidings_api_types::access::issuers::{IssuerInfo, IssuerList};
 use tidings_client::Client;
 
 use crate::options::description_file::read_description;
 use crate::terminal::output::{self, OutputArgs};
 use crate::terminal::printable::printable;
-use crate::terminal::table::table;
+use crate::terminal::table::{printable_row, table};
 
 /// Verbs for issuers of tokens.
 #[derive(Debug, Subcommand)]
@@ -77,12 +77,13 @@ pub async fn run(verb: IssuerVerb, client: Client) -> anyhow::Result<ExitCode> {
             })?;
         }
         IssuerVerb::Get(NameArgs { name, output }) => {
-            let issuers = client.issuers().await;
+            let issuers = client.list_issuers().await;
             let issuers = issuers.with_context(|| format!("cannot show the issuer {name}"))?;
-            let mut all = issuers["Issuers"].as_array().into_iter().flatten();
-            let Some(issuer) = all.find(|issuer| issuer["Name"] == *name) else {
+            let Some(place) = issuers.issuers.iter().position(|it| it.name == name) else {
                 bail!("there is no issuer {name}: `tidings issuer list` shows all");
             };
+            // The JSON of the agent, so that it has the fields of later versions.
+            let issuer = &issuers.json()["Issuers"][place];
             // Indented for people: the grants are nested.
             output::print_response(issuer, output, |issuer, _| {
                 let lines = format!("{issuer:#}");
@@ -91,7 +92,10 @@ pub async fn run(verb: IssuerVerb, client: Client) -> anyhow::Result<ExitCode> {
             })?;
         }
         IssuerVerb::List(output) => {
-            let issuers = client.issuers().await.context("cannot list the issuers")?;
+            let issuers = client
+                .list_issuers()
+                .await
+                .context("cannot list the issuers")?;
             output::print_response(&issuers, output, |issuers, _| render(issuers))?;
         }
         IssuerVerb::Delete(NameArgs { name, output }) => {
@@ -105,19 +109,12 @@ pub async fn run(verb: IssuerVerb, client: Client) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn render(response: &Value) -> String {
-    let issuers = response["Issuers"].as_array().into_iter().flatten();
-    let rows: Vec<Vec<String>> = issuers
-        .map(|issuer| {
-            let text =
-                |field: &str| printable(issuer[field].as_str().unwrap_or_default()).into_owned();
-            let keys = match issuer["JwksUrl"].is_string() {
-                true => text("JwksUrl"),
-                false => String::from("(stored)"),
-            };
-            vec![text("Name"), text("Audience"), keys]
-        })
-        .collect();
+fn render(list: &IssuerList) -> String {
+    let row = |issuer: &IssuerInfo| {
+        let keys = issuer.jwks_url.as_deref().unwrap_or("(stored)");
+        printable_row([&issuer.name, &issuer.audience, keys])
+    };
+    let rows: Vec<_> = list.issuers.iter().map(row).collect();
     match rows.is_empty() {
         true => "There are no issuers. Add one with: tidings issuer put NAME FILE\n".to_owned(),
         false => table(&["NAME", "AUDIENCE", "KEYS"], &rows),

@@ -5,12 +5,13 @@ use std::process::ExitCode;
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
-use tidings_client::Client;
+use tidings_api_types::access::policies::{Level, PolicyInfo, PolicyList, RuleInfo};
+use tidings_client::{Client, Received};
 
 use crate::options::description_file::read_description;
 use crate::terminal::output::{self, OutputArgs};
 use crate::terminal::printable::printable;
-use crate::terminal::table::table;
+use crate::terminal::table::{printable_row, table};
 
 /// Verbs for policies.
 #[derive(Debug, Subcommand)]
@@ -90,19 +91,21 @@ pub async fn run(verb: PolicyVerb, client: Client) -> anyhow::Result<ExitCode> {
                 None => from_options(&args)?,
             };
             let name = &args.name;
+            // As plain JSON, because the server may know further permissions and rights.
             let stored = client.put_policy(name, &policy).await;
             let stored = stored.with_context(|| format!("cannot store the policy {name}"))?;
             output::print_warning(&stored);
+            let stored: Received<PolicyInfo> = serde_json::from_value(stored)?;
             output::print_response(&stored, args.output, |policy, _| render(policy))?;
         }
         PolicyVerb::Get(NameArgs { name, output }) => {
-            let policy = client.policy(&name).await;
+            let policy = client.get_policy(&name).await;
             let policy = policy.with_context(|| format!("cannot read the policy {name}"))?;
             output::print_response(&policy, output, |policy, _| render(policy))?;
         }
         PolicyVerb::List(output) => {
             let policies = client
-                .policies()
+                .list_policies()
                 .await
                 .context("cannot list the policies")?;
             output::print_response(&policies, output, |policies, _| render_list(policies))?;
@@ -145,41 +148,30 @@ fn parse_rule(text: &str) -> anyhow::Result<Value> {
     Ok(json!({ "Namespace": namespace.trim(), "Topic": topic.trim(), "Permissions": permissions }))
 }
 
-fn render(policy: &Value) -> String {
-    let text = |value: &Value, field: &str| {
-        printable(value[field].as_str().unwrap_or_default()).into_owned()
-    };
-    let mut out = format!(
-        "{}  {}\n",
-        text(policy, "Name"),
-        text(policy, "Description")
+fn render(policy: &PolicyInfo) -> String {
+    let title = format!(
+        "{}  {}",
+        printable(&policy.name),
+        printable(&policy.description)
     );
-    out.truncate(out.trim_end().len());
-    out.push('\n');
-    let rows: Vec<Vec<String>> = (policy["Rules"].as_array().into_iter().flatten())
-        .map(|rule| {
-            let permissions = rule["Permissions"].as_array().into_iter().flatten();
-            let permissions: Vec<&str> = permissions.filter_map(Value::as_str).collect();
-            let namespace = match text(rule, "Namespace") {
-                namespace if namespace.is_empty() => String::from("(none)"),
-                namespace => namespace,
-            };
-            let key = text(rule, "KeyPrefix") + "*";
-            let permissions = printable(&permissions.join(", ")).into_owned();
-            vec![namespace, text(rule, "Topic"), key, permissions]
-        })
-        .collect();
+    let mut out = format!("{}\n", title.trim_end());
+    let row = |rule: &RuleInfo| {
+        let namespace = match rule.namespace.as_str() {
+            "" => "(none)",
+            namespace => namespace,
+        };
+        let key = format!("{}*", rule.key_prefix);
+        let permissions: Vec<_> = rule.permissions.iter().map(ToString::to_string).collect();
+        printable_row([namespace, &rule.topic, &key, &permissions.join(", ")])
+    };
+    let rows: Vec<_> = policy.rules.iter().map(row).collect();
     if !rows.is_empty() {
         out.push('\n');
         out.push_str(&table(&["NAMESPACE", "TOPIC", "KEY", "PERMISSIONS"], &rows));
     }
-    let rights = policy["Rights"].as_object().into_iter().flatten();
-    let rights: Vec<Vec<String>> = rights
-        .filter(|(_, level)| *level != "none")
-        .map(|(right, level)| {
-            let level = printable(level.as_str().unwrap_or_default()).into_owned();
-            vec![printable(&right.to_lowercase()).into_owned(), level]
-        })
+    let rights: Vec<_> = (policy.rights.iter())
+        .filter(|(_, level)| **level != Level::None)
+        .map(|(right, level)| printable_row([&right.to_lowercase(), &level.to_string()]))
         .collect();
     if !rights.is_empty() {
         out.push('\n');
@@ -188,14 +180,9 @@ fn render(policy: &Value) -> String {
     out
 }
 
-fn render_list(response: &Value) -> String {
-    let policies = response["Policies"].as_array().into_iter().flatten();
-    let rows: Vec<Vec<String>> = policies
-        .map(|policy| {
-            let text =
-                |field: &str| printable(policy[field].as_str().unwrap_or_default()).into_owned();
-            vec![text("Name"), text("Description")]
-        })
+fn render_list(list: &PolicyList) -> String {
+    let rows: Vec<_> = (list.policies.iter())
+        .map(|policy| printable_row([&policy.name, &policy.description]))
         .collect();
     let built_in = "The policies management (everything) and agent (for relays) always exist.\n";
     match rows.is_empty() {

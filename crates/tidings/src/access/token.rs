@@ -4,12 +4,12 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
-use serde_json::{Value, json};
+use tidings_api_types::access::tokens::{OwnToken, TokenInfo, TokenList, TokenRequest};
 use tidings_client::Client;
 
 use crate::terminal::output::{self, OutputArgs};
 use crate::terminal::printable::printable;
-use crate::terminal::table::table;
+use crate::terminal::table::{printable_row, table};
 
 /// Verbs for tokens.
 #[derive(Debug, Subcommand)]
@@ -84,11 +84,18 @@ pub async fn run(verb: TokenVerb, client: Client) -> anyhow::Result<ExitCode> {
     match verb {
         TokenVerb::Create(args) => create(args, &client).await?,
         TokenVerb::List(output) => {
-            let tokens = client.tokens().await.context("cannot list the tokens")?;
+            let tokens = client
+                .list_tokens()
+                .await
+                .context("cannot list the tokens")?;
             output::print_response(&tokens, output, |tokens, _| render_list(tokens))?;
         }
+        TokenVerb::Show(ShowArgs { accessor, output }) if accessor == "self" => {
+            let token = client.own_token().await.context("cannot show token self")?;
+            output::print_response(&token, output, |token, _| render_own(token))?;
+        }
         TokenVerb::Show(ShowArgs { accessor, output }) => {
-            let token = client.token(&accessor).await;
+            let token = client.get_token(&accessor).await;
             let token = token.with_context(|| format!("cannot show token {accessor}"))?;
             output::print_response(&token, output, |token, _| render(token))?;
         }
@@ -104,68 +111,68 @@ pub async fn run(verb: TokenVerb, client: Client) -> anyhow::Result<ExitCode> {
 }
 
 async fn create(args: CreateArgs, client: &Client) -> anyhow::Result<()> {
-    let request = json!({ "Name": args.name, "Policies": args.policies, "Ttl": args.ttl });
-    let created = client.create_token(&request).await;
+    let CreateArgs {
+        policies,
+        name,
+        ttl,
+        output,
+    } = args;
+    let request = TokenRequest {
+        name,
+        policies,
+        ttl,
+    };
+    let created = client.add_token(&request).await;
     let created = created.context("cannot create the token")?;
-    output::print_warning(&created);
-    output::print_response(&created, args.output, |created, _| {
-        let secret = printable(text(created, "Secret")).into_owned();
-        render(created) + &format!("Secret    {secret}\n")
+    output::print_warning(created.json());
+    output::print_response(&created, output, |created, _| {
+        render(&created.token) + &line("Secret", &created.secret)
     })
 }
 
-fn text<'a>(value: &'a Value, field: &str) -> &'a str {
-    value[field].as_str().unwrap_or_default()
-}
-
-fn policies(token: &Value) -> String {
-    let names = token["Policies"].as_array().into_iter().flatten();
-    let names: Vec<&str> = names.filter_map(Value::as_str).collect();
-    printable(&names.join(", ")).into_owned()
-}
-
 /// When the token expires, or since when it has.
-fn expiry(token: &Value) -> String {
-    match (token["Expires"].as_str(), token["Expired"] == true) {
-        (None, _) => String::from("never"),
-        (Some(time), true) => format!("expired {}", printable(time)),
-        (Some(time), false) => printable(time).into_owned(),
+fn expiry(token: &TokenInfo) -> String {
+    match token.expires {
+        None => String::from("never"),
+        Some(time) if token.expired => format!("expired {time}"),
+        Some(time) => time.to_string(),
     }
 }
 
-fn render(token: &Value) -> String {
-    let accessor = match text(token, "Accessor") {
+fn line(name: &str, value: &str) -> String {
+    let line = format!("{name:<10}{}", printable(value));
+    format!("{}\n", line.trim_end())
+}
+
+fn render(token: &TokenInfo) -> String {
+    line("Accessor", &token.accessor)
+        + &line("Name", &token.name)
+        + &line("Policies", &token.policies.join(", "))
+        + &line("Expires", &expiry(token))
+}
+
+fn render_own(token: &OwnToken) -> String {
+    let accessor = match token.accessor.as_str() {
         "" => "(the agents' own token)",
         accessor => accessor,
     };
-    let policies = match token["Unlimited"] == true {
+    let policies = match token.unlimited {
         true => String::from("everything is permitted"),
-        false => policies(token),
+        false => token.policies.join(", "),
     };
-    let mut lines = vec![("Accessor", printable(accessor).into_owned())];
-    if token["Name"].is_string() {
-        lines.push(("Name", printable(text(token, "Name")).into_owned()));
-    }
-    lines.push(("Policies", policies));
-    if token["Created"].is_string() {
-        lines.push(("Expires", expiry(token)));
-    }
-    let line = |(name, value): (&str, String)| format!("{name:<10}{value}").trim_end().to_owned();
-    lines.into_iter().map(|it| line(it) + "\n").collect()
+    line("Accessor", accessor) + &line("Policies", &policies)
 }
 
-fn render_list(response: &Value) -> String {
-    let tokens = response["Tokens"].as_array().into_iter().flatten();
-    let rows: Vec<Vec<String>> = tokens
-        .map(|token| {
-            vec![
-                printable(text(token, "Accessor")).into_owned(),
-                printable(text(token, "Name")).into_owned(),
-                policies(token),
-                expiry(token),
-            ]
-        })
-        .collect();
+fn render_list(list: &TokenList) -> String {
+    let row = |token: &TokenInfo| {
+        printable_row([
+            &token.accessor,
+            &token.name,
+            &token.policies.join(", "),
+            &expiry(token),
+        ])
+    };
+    let rows: Vec<_> = list.tokens.iter().map(row).collect();
     match rows.is_empty() {
         true => {
             "There are no tokens. Create one with: tidings token create --policy NAME\n".to_owned()

@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use futures_util::future::join_all;
 use serde_json::Value;
 use tidings_api_types::webhooks::WebhookChange;
-use tidings_client::{Client, ClientError, Server, Status};
+use tidings_client::{Client, ClientError, Received, Server, Status};
 
 use crate::gluster::report::NodeStatus;
 
@@ -56,16 +56,16 @@ impl Node {
             let client = Ok(client.clone());
             nodes.push(Node { name, client });
         }
-        let peers = client.peers().await;
+        let peers = client.list_peers().await;
         if peers.as_ref().is_err_and(is_denied) {
             note_missing_right("relays", "agents");
         }
         // An agent without a pool lists no members.
-        let peers = peers.unwrap_or_default();
-        for peer in peers.as_array().into_iter().flatten() {
-            let name = peer["name"].as_str().unwrap_or_default();
+        let peers = peers.map(Received::into_inner).unwrap_or_default();
+        for peer in &peers {
+            let name = peer.name.as_str();
             // Only tidings agents have such an address.
-            let Some(address) = peer["client-addresses"][0].as_str() else {
+            let Some(address) = peer.client_addresses.first() else {
                 continue;
             };
             if nodes.iter().all(|node| node.name != name) {

@@ -5,15 +5,15 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
-use serde_json::{Value, json};
+use tidings_api_types::counters::{Counter, CounterDefinition, CounterGroup, CounterList};
 use tidings_client::Client;
-use tidings_event::{GroupField, Severity, Timestamp};
+use tidings_event::{DEFAULT_NAMESPACE, GroupField, Severity};
 
 use crate::failure::UsageError;
 use crate::terminal::local_time;
 use crate::terminal::output::{self, OutputArgs, format_number};
 use crate::terminal::printable::printable;
-use crate::terminal::table::table;
+use crate::terminal::table::{printable_row, table};
 
 /// Verbs for counters.
 #[derive(Debug, Subcommand)]
@@ -94,19 +94,19 @@ pub async fn run(verb: CounterVerb, client: Client) -> anyhow::Result<ExitCode> 
     match verb {
         CounterVerb::Add(args) => {
             let (name, definition) = (&args.name, definition(&args, &client)?);
-            let added = client.put_counter(name, &definition, !args.replace).await;
+            let added = client.set_counter(name, &definition, !args.replace).await;
             let added = added.with_context(|| format!("cannot add the counter {name}"))?;
-            output::print_warning(&added);
+            output::print_warning(added.json());
             output::print_response(&added, args.output, |counter, _| render(counter))?;
         }
         CounterVerb::Get(NameArgs { name, output }) => {
-            let counter = client.counter(&name).await;
+            let counter = client.get_counter(&name).await;
             let counter = counter.with_context(|| format!("cannot read the counter {name}"))?;
-            output::print_warning(&counter);
+            output::print_warning(counter.json());
             output::print_response(&counter, output, |counter, _| render(counter))?;
         }
         CounterVerb::List(output) => {
-            let counters = client.counters().await;
+            let counters = client.list_counters().await;
             let counters = counters.context("cannot list the counters")?;
             output::print_response(&counters, output, |counters, _| render_list(counters))?;
         }
@@ -121,54 +121,52 @@ pub async fn run(verb: CounterVerb, client: Client) -> anyhow::Result<ExitCode> 
     Ok(ExitCode::SUCCESS)
 }
 
-fn definition(args: &AddArgs, client: &Client) -> anyhow::Result<Value> {
+fn definition(args: &AddArgs, client: &Client) -> anyhow::Result<CounterDefinition> {
     let mut by = Vec::new();
     for list in &args.by {
         let fields = GroupField::parse_list(list).map_err(|it| UsageError::new(it.to_string()))?;
         by.extend(fields.iter().map(GroupField::to_string));
     }
-    let mut definition = json!({
-        "Topics": args.topics,
-        "Filter": args.filter,
-        "Search": args.search,
-        "Severity": args.severity.unwrap_or_default(),
-        "By": by,
-        "OncePer": args.once_per,
-    });
-    if let Some(namespace) = (args.namespace.as_ref()).or(client.config().namespace.as_ref()) {
-        definition["Namespace"] = namespace.as_str().into();
-    }
-    Ok(definition)
+    let namespace = (args.namespace.as_ref()).or(client.config().namespace.as_ref());
+    Ok(CounterDefinition {
+        topics: args.topics.clone(),
+        namespace: namespace
+            .map_or(DEFAULT_NAMESPACE, String::as_str)
+            .to_owned(),
+        filter: args.filter.clone(),
+        search: args.search.clone(),
+        severity: args.severity.unwrap_or_default(),
+        by,
+        once_per: args.once_per.clone(),
+    })
 }
 
-fn render(counter: &Value) -> String {
-    let topics = texts(&counter["Topics"]).join(", ");
-    let owner = [&counter["Owner"]["Accessor"], &counter["Owner"]["Kind"]].map(text);
-    let overflow = counter["Overflow"].as_u64().filter(|events| *events > 0);
-    let mut shown = text(&counter["Name"]) + "\n";
+fn render(counter: &Counter) -> String {
+    let (definition, numbers) = (&counter.definition, counter.numbers.as_ref());
+    let topics = match definition.topics.join(", ") {
+        topics if topics.is_empty() => "all".to_owned(),
+        topics => topics,
+    };
+    let severity = match definition.severity {
+        Severity::Info => String::new(),
+        severity => severity.to_string(),
+    };
+    let owner = match counter.owner.accessor.as_str() {
+        "" => counter.owner.kind.to_string(),
+        accessor => accessor.to_owned(),
+    };
+    let overflow = numbers.map(|it| it.overflow).filter(|events| *events > 0);
+    let mut shown = format!("{}\n", printable(&counter.name));
     for (label, value) in [
-        (
-            "topics",
-            if topics.is_empty() {
-                "all".to_owned()
-            } else {
-                topics
-            },
-        ),
-        ("namespace", text(&counter["Namespace"])),
-        ("filter", text(&counter["Filter"])),
-        ("search", text(&counter["Search"])),
-        ("severity", text(&counter["Severity"]).replace("info", "")),
-        ("by", texts(&counter["By"]).join(", ")),
-        ("once per", text(&counter["OncePer"])),
-        (
-            "owner",
-            owner
-                .into_iter()
-                .find(|it| !it.is_empty())
-                .unwrap_or_default(),
-        ),
-        ("events", count(&counter["Count"])),
+        ("topics", topics),
+        ("namespace", definition.namespace.clone()),
+        ("filter", definition.filter.clone().unwrap_or_default()),
+        ("search", definition.search.clone().unwrap_or_default()),
+        ("severity", severity),
+        ("by", definition.by.join(", ")),
+        ("once per", definition.once_per.clone().unwrap_or_default()),
+        ("owner", owner),
+        ("events", count(numbers.map(|it| it.count))),
         (
             "in no group",
             overflow.map(format_number).unwrap_or_default(),
@@ -177,24 +175,26 @@ fn render(counter: &Value) -> String {
     ] {
         if !value.is_empty() {
             // Writing to a String cannot fail.
-            let _ = writeln!(shown, "  {label:<12} {value}");
+            let _ = writeln!(shown, "  {label:<12} {}", printable(&value));
         }
     }
-    let groups = counter["Groups"].as_array().into_iter().flatten();
-    let rows: Vec<Vec<String>> = groups
-        .map(|group| {
-            let values = texts(&group["Values"]).into_iter();
-            let values = values.map(|it| if it.is_empty() { "-".to_owned() } else { it });
-            values
-                .chain([count(&group["Count"]), last_event(group)])
-                .collect()
-        })
-        .collect();
+    let row = |group: &CounterGroup| -> Vec<String> {
+        let values = group.values.iter().map(|value| match value.as_str() {
+            "" => "-".to_owned(),
+            value => printable(value).into_owned(),
+        });
+        let numbers = [
+            format_number(group.count),
+            local_time::describe(group.last_event),
+        ];
+        values.chain(numbers).collect()
+    };
+    let rows: Vec<_> = counter.groups.iter().flatten().map(row).collect();
     if !rows.is_empty() {
-        let labels = texts(&counter["Labels"]);
+        let labels: Vec<_> = counter.labels.iter().map(|it| printable(it)).collect();
         let heading = labels
             .iter()
-            .map(String::as_str)
+            .map(|it| &**it)
             .chain(["EVENTS", "LAST EVENT"]);
         shown.push('\n');
         shown.push_str(&table(&heading.collect::<Vec<_>>(), &rows));
@@ -202,55 +202,45 @@ fn render(counter: &Value) -> String {
     shown
 }
 
-fn render_list(response: &Value) -> String {
-    let counters = response["Counters"].as_array().into_iter().flatten();
-    let rows: Vec<Vec<String>> = counters
-        .clone()
-        .map(|counter| {
-            let (events, groups) = (count(&counter["Count"]), count(&counter["GroupCount"]));
-            vec![text(&counter["Name"]), events, groups, last_event(counter)]
-        })
-        .collect();
+fn render_list(list: &CounterList) -> String {
+    let row = |counter: &Counter| {
+        let events = count(counter.numbers.as_ref().map(|it| it.count));
+        let groups = count(counter.numbers.as_ref().map(|it| it.group_count));
+        printable_row([&counter.name, &events, &groups, &last_event(counter)])
+    };
+    let rows: Vec<_> = list.counters.iter().map(row).collect();
     if rows.is_empty() {
         return "There are no counters. Add one with: tidings counter add NAME --topic TOPIC\n"
             .to_owned();
     }
     let mut shown = table(&["NAME", "EVENTS", "GROUPS", "LAST EVENT"], &rows);
-    for counter in counters.filter(|counter| counter["Warning"].is_string()) {
-        // Writing to a String cannot fail.
-        let _ = writeln!(
-            shown,
-            "{}: {}",
-            text(&counter["Name"]),
-            text(&counter["Warning"])
-        );
+    for counter in &list.counters {
+        if let Some(warning) = &counter.warning {
+            // Writing to a String cannot fail.
+            let _ = writeln!(
+                shown,
+                "{}: {}",
+                printable(&counter.name),
+                printable(warning)
+            );
+        }
     }
     shown
 }
 
-/// The time of the last event of a counter or group.
-fn last_event(counted: &Value) -> String {
-    match counted.get("LastEvent") {
-        Some(Value::Null) if counted["Searching"] == true => "(searching the history)".to_owned(),
-        Some(Value::Null) if counted["Owner"]["Problem"].is_null() => "never".to_owned(),
-        None | Some(Value::Null) => "-".to_owned(),
-        Some(time) => match text(time).parse::<Timestamp>() {
-            Ok(time) => local_time::describe(time),
-            Err(_) => text(time),
-        },
+fn last_event(counter: &Counter) -> String {
+    match counter
+        .numbers
+        .as_ref()
+        .map(|it| (it.last_event, it.searching))
+    {
+        Some((Some(time), _)) => local_time::describe(time),
+        Some((None, true)) => "(searching the history)".to_owned(),
+        Some((None, false)) if counter.owner.problem.is_none() => "never".to_owned(),
+        _ => "-".to_owned(),
     }
 }
 
-fn count(number: &Value) -> String {
-    number
-        .as_u64()
-        .map_or_else(|| "-".to_owned(), format_number)
-}
-
-fn text(value: &Value) -> String {
-    printable(value.as_str().unwrap_or_default()).into_owned()
-}
-
-fn texts(list: &Value) -> Vec<String> {
-    list.as_array().into_iter().flatten().map(text).collect()
+fn count(number: Option<u64>) -> String {
+    number.map_or_else(|| "-".to_owned(), format_number)
 }

@@ -2,6 +2,8 @@
 
 use console::measure_text_width;
 
+use crate::terminal::printable::printable;
+
 /// Aligns the cells below their headings. The last column is not padded.
 pub fn table(heading: &[&str], rows: &[Vec<String>]) -> String {
     let mut widths: Vec<usize> = heading
@@ -26,6 +28,11 @@ pub fn table(heading: &[&str], rows: &[Vec<String>]) -> String {
         text.push('\n');
     }
     text
+}
+
+/// A row of texts from an agent, without the characters that would control the terminal.
+pub fn printable_row<const N: usize>(cells: [&str; N]) -> Vec<String> {
+    cells.map(|cell| printable(cell).into_owned()).to_vec()
 }
 
 #[cfg(test)]

@@ -2,8 +2,11 @@
 
 pub mod applications;
 pub mod audit;
+mod claims;
+mod issuer;
 pub mod issuers;
 pub mod policies;
+mod policy;
 pub mod tokens;
 
 #[cfg(test)]

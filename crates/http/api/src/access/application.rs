@@ -5,6 +5,7 @@ use std::time::SystemTime;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use tidings_access::{Grants, Level, Permission, Rights};
+use tidings_api_types::access::applications::Role;
 use tidings_event::Timestamp;
 use tidings_timeline::StateView;
 
@@ -15,19 +16,6 @@ use crate::access::checked_caller::CheckedCaller;
 pub(crate) const RECORD_PREFIX: &str = "app/";
 /// Parameter of relays that understand [`TokenCheck::Permitted`].
 pub(crate) const POLICIES_PARAMETER: &str = "policies";
-
-/// The permissions of an application. Each role includes those of the previous ones.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Role {
-    /// Follow events, and read the state and the status.
-    #[default]
-    Read,
-    /// Publish events and change the state.
-    Write,
-    /// Change servers, webhooks and settings; save and restore snapshots.
-    Operate,
-}
 
 /// The stored record of an application.
 #[derive(Serialize, Deserialize)]
@@ -55,8 +43,6 @@ pub(crate) enum TokenCheck {
     Removed,
 }
 
-// === impl Application ===
-
 impl Application {
     /// A number that changes with the secret. Relays get it, so it is too short to help with finding the secret.
     pub(crate) fn secret_version(&self) -> u32 {
@@ -65,25 +51,21 @@ impl Application {
     }
 }
 
-// === impl Role ===
-
-impl Role {
-    /// The permissions of the role. No role may manage access: such an application could give itself every permission.
-    pub(crate) fn grants(self) -> Grants {
-        let mut permissions = vec![Permission::Read];
-        if self >= Role::Write {
-            permissions.extend([Permission::Publish, Permission::Write]);
-        }
-        let level = match self {
-            Role::Read | Role::Write => Level::Read,
-            Role::Operate => Level::Write,
-        };
-        let rights = Rights {
-            access: Level::None,
-            ..Rights::all(level)
-        };
-        Grants::for_all_events(permissions, rights)
+/// The permissions of a role. No role may manage access: such an application could give itself every permission.
+pub(crate) fn role_grants(role: Role) -> Grants {
+    let mut permissions = vec![Permission::Read];
+    if role >= Role::Write {
+        permissions.extend([Permission::Publish, Permission::Write]);
     }
+    let level = match role {
+        Role::Read | Role::Write => Level::Read,
+        Role::Operate => Level::Write,
+    };
+    let rights = Rights {
+        access: Level::None,
+        ..Rights::all(level)
+    };
+    Grants::for_all_events(permissions, rights)
 }
 
 /// Verifies the signature and the time of a token. The error is `None` if no application has signed it.

@@ -4,8 +4,8 @@ use std::net::IpAddr;
 use std::sync::{Mutex, PoisonError};
 
 use axum::extract::Request;
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use tidings_api_types::access::audit::AuditedRequest;
 use tidings_pacing::{Rate, RateLimiter};
 use tidings_rare_warning::warn_rarely;
 use tokio::time::Instant;
@@ -27,35 +27,6 @@ pub(crate) struct AuditLog {
     denied: Mutex<RateLimiter>,
 }
 
-/// An administrative request.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct Act {
-    pub(crate) method: String,
-    pub(crate) path: String,
-    /// What the path names, without secrets.
-    pub(crate) target: String,
-    address: Option<IpAddr>,
-}
-
-/// An act with its result: the payload of an event, and the report of a relay.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct AuditEntry {
-    #[serde(flatten)]
-    pub(crate) act: Act,
-    /// Accessor ID of the caller's token.
-    pub(crate) accessor: String,
-    #[serde(skip_deserializing)]
-    pub(crate) allowed: bool,
-    pub(crate) status: u16,
-    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
-    pub(crate) details: Option<Value>,
-    /// The relay that has denied the request.
-    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
-    pub(crate) relay: Option<Value>,
-}
-
 /// In the extensions of a response: what the request has created, which its path does not show. Never a secret.
 #[derive(Clone, Debug)]
 pub(crate) struct AuditDetails {
@@ -64,28 +35,26 @@ pub(crate) struct AuditDetails {
     pub(crate) details: Value,
 }
 
-impl Act {
-    /// `path` is the pattern of the request's path.
-    pub(crate) fn new(path: &str, request: &Request) -> Act {
-        Act {
-            method: request.method().as_str().to_owned(),
-            path: path.to_owned(),
-            target: target(path, request.uri().path()),
-            address: address_of(request),
-        }
+/// What the audit log records about a request. `path` is the pattern of its path.
+pub(crate) fn audited_request(path: &str, request: &Request) -> AuditedRequest {
+    AuditedRequest {
+        method: request.method().as_str().to_owned(),
+        path: path.to_owned(),
+        target: target(path, request.uri().path()),
+        address: address_of(request),
     }
+}
 
-    /// The event's type, such as `PutWebhooks`.
-    pub(crate) fn event_type(&self) -> String {
-        let parts = self.path.split('/').filter(|part| !part.is_empty());
-        let names = parts.filter(|part| *part != "v1" && !part.starts_with('{'));
-        let words = names.flat_map(|name| name.split('-'));
-        std::iter::once(&*self.method.to_ascii_lowercase())
-            .chain(words)
-            .filter_map(|word| word.split_at_checked(1))
-            .map(|(first, rest)| first.to_ascii_uppercase() + rest)
-            .collect()
-    }
+/// The type of a request's event, such as `PutWebhooks`.
+pub(crate) fn event_type(request: &AuditedRequest) -> String {
+    let parts = request.path.split('/').filter(|part| !part.is_empty());
+    let names = parts.filter(|part| *part != "v1" && !part.starts_with('{'));
+    let words = names.flat_map(|name| name.split('-'));
+    std::iter::once(&*request.method.to_ascii_lowercase())
+        .chain(words)
+        .filter_map(|word| word.split_at_checked(1))
+        .map(|(first, rest)| first.to_ascii_uppercase() + rest)
+        .collect()
 }
 
 pub(crate) fn address_of(request: &Request) -> Option<IpAddr> {

@@ -124,12 +124,14 @@ impl Caller {
         self.identity.grants.has_right(right, level)
     }
 
-    /// Whether the caller has all policies of the creator of a webhook or counter.
-    pub(crate) fn is_in_team_of(&self, creator: Option<&Creator>) -> bool {
+    /// Whether the caller may see and change a webhook or counter of this creator. It needs all of the creator's
+    /// policies, so that teams do not see each other's, or the right to read access rules.
+    pub(crate) fn may_manage(&self, creator: Option<&Creator>) -> bool {
         let Some(own) = &self.identity.creator else {
             return true;
         };
-        creator.is_some_and(|it| it.policies.iter().all(|name| own.policies.contains(name)))
+        self.has_right(Right::Access, Level::Read)
+            || creator.is_some_and(|it| it.policies.iter().all(|name| own.policies.contains(name)))
     }
 
     /// Limits a filter to the events that the caller may see.

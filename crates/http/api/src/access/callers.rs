@@ -166,7 +166,7 @@ fn read(view: &StateView, key: &str) -> Option<KnownCaller> {
         let Application { policies, role, .. } = application;
         creator.policies = policies;
         match creator.policies.is_empty() {
-            true => role.grants(),
+            true => application::role_grants(role),
             false => grants_of(view, &creator.policies),
         }
     } else {

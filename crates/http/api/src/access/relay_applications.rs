@@ -7,9 +7,10 @@ use bytes::Bytes;
 use futures_util::stream::{self, StreamExt as _};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use tidings_api_types::ErrorCode;
+use tidings_api_types::access::applications::Role;
 
 use crate::access::app_token::AppToken;
-use crate::access::application::{POLICIES_PARAMETER, RECORD_PREFIX, Role, TokenCheck};
+use crate::access::application::{POLICIES_PARAMETER, RECORD_PREFIX, TokenCheck, role_grants};
 use crate::access::authorizer::Denied;
 use crate::access::caller::Identity;
 use crate::access::relay_callers::{CONCURRENT_CHECKS_MAX, request_check};
@@ -97,7 +98,7 @@ async fn check(
 fn with_role(id: &str, role: Role) -> Identity {
     Identity {
         accessor: format!("{RECORD_PREFIX}{id}"),
-        grants: Arc::new(role.grants()),
+        grants: Arc::new(role_grants(role)),
         ..Identity::default()
     }
 }

@@ -7,7 +7,7 @@ use axum::body::Body;
 use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode};
 use http_body_util::{BodyExt as _, Limited};
-use serde::Deserialize;
+use tidings_api_types::catalog::TypeList;
 use tidings_event_types::{PayloadValidatorCache, RegisteredType, RuleCache};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
@@ -91,11 +91,6 @@ impl RelayCatalog {
 
 /// Fetches the types that have a checked schema or rules.
 async fn fetch(upstream: &Arc<dyn Upstream>) -> Result<Vec<RegisteredType>, String> {
-    #[derive(Deserialize)]
-    #[serde(rename_all = "PascalCase")]
-    struct TypeList {
-        types: Vec<RegisteredType>,
-    }
     let mut types = Vec::new();
     let mut next = String::new();
     loop {

@@ -1,3 +1,4 @@
+use serde::Serialize;
 use tidings_api_types::ErrorCode;
 use tidings_raft::LeaderWait;
 use tidings_timeline::{CommandGroup, Outcome, RecordChange, Rejection};
@@ -42,18 +43,29 @@ pub(crate) async fn propose(
     Ok(results)
 }
 
-/// Writes a record of the state, or deletes it if `value` is `None`. Returns false if there was no record
-/// to delete. A record that is too large is rejected with the code `invalid`.
-pub(crate) async fn change_record(
+/// Writes a record of the state as JSON. A record that is too large is rejected with the code `invalid`.
+pub(crate) async fn write_record(
     app: &App,
     name: &str,
-    value: Option<&[u8]>,
+    value: &impl Serialize,
     invalid: ErrorCode,
-) -> Result<bool, ApiError> {
-    change_records(app, &[(name, value)], invalid).await
+) -> Result<(), ApiError> {
+    let value = serde_json::to_vec(value).map_err(|error| ApiError::internal(error.to_string()))?;
+    change_records(app, &[(name, Some(&value))], invalid).await?;
+    Ok(())
 }
 
-/// Like [`change_record`], for several records in one entry of the log. Returns the result for the last one.
+/// Deletes a record of the state. Returns false if there was none. An invalid name is rejected with the code `invalid`.
+pub(crate) async fn delete_record(
+    app: &App,
+    name: &str,
+    invalid: ErrorCode,
+) -> Result<bool, ApiError> {
+    change_records(app, &[(name, None)], invalid).await
+}
+
+/// Writes or deletes several records in one entry of the log. Returns false if the last one was to be deleted and did not
+/// exist.
 pub(crate) async fn change_records(
     app: &App,
     changes: &[(&str, Option<&[u8]>)],
@@ -66,16 +78,40 @@ pub(crate) async fn change_records(
             .map_err(|error| ApiError::new(invalid.clone(), error.to_string()))?;
     }
     let mut results = propose(app, group).await?.into_iter();
-    changes
-        .iter()
-        .try_fold(false, |_, (name, _)| match results.next() {
-            Some(CommandResult::Applied(Outcome::Done)) => Ok(true),
-            Some(CommandResult::Applied(Outcome::Rejected(rejection))) => match *rejection {
-                Rejection::NoEntry => Ok(false),
-                rejection => Err(rejection.into()),
-            },
-            other => Err(ApiError::internal(format!(
-                "unexpected result {other:?} of a change to the record {name}"
-            ))),
-        })
+    changes.iter().try_fold(false, |_, (name, _)| {
+        match rejection_of(results.next().as_ref(), &format!("the record {name}"))? {
+            None => Ok(true),
+            Some(Rejection::NoEntry) => Ok(false),
+            Some(rejection) => Err(rejection.into()),
+        }
+    })
+}
+
+/// Applies commands, of which the last changes a record by compare-and-set. Returns false if another change came first.
+pub(crate) async fn compare_and_set(
+    app: &App,
+    group: CommandGroup,
+    subject: &str,
+) -> Result<bool, ApiError> {
+    match rejection_of(propose(app, group).await?.last(), subject)? {
+        None => Ok(true),
+        Some(Rejection::CasMismatch { .. }) => Ok(false),
+        Some(rejection) => Err(rejection.into()),
+    }
+}
+
+/// Why the change of a record was rejected; `None` if it was applied. `subject` names the record in an error.
+pub(crate) fn rejection_of(
+    result: Option<&CommandResult>,
+    subject: &str,
+) -> Result<Option<Rejection>, ApiError> {
+    match result {
+        Some(CommandResult::Applied(Outcome::Done)) => Ok(None),
+        Some(CommandResult::Applied(Outcome::Rejected(rejection))) => {
+            Ok(Some(Rejection::clone(rejection)))
+        }
+        other => Err(ApiError::internal(format!(
+            "unexpected result {other:?} of a change to {subject}"
+        ))),
+    }
 }

@@ -1,6 +1,9 @@
 use std::borrow::Cow;
 
 use percent_encoding::percent_decode_str;
+use tidings_api_types::ErrorCode;
+
+use crate::error::ApiError;
 
 /// The decoded parameters of a query string, in their order.
 ///
@@ -51,6 +54,26 @@ impl<'a> QueryParameters<'a> {
             None | Some("false" | "0") => Ok(false),
             Some("" | "true" | "1") => Ok(true),
             Some(other) => Err(other),
+        }
+    }
+
+    /// Parses a flag that does not accept `0` and `1`.
+    ///
+    /// # Errors
+    /// `code` for another value, with a message that says what true means.
+    pub(crate) fn strict_flag(
+        &self,
+        name: &str,
+        code: ErrorCode,
+        meaning: &str,
+    ) -> Result<bool, ApiError> {
+        match self.first(name) {
+            None | Some("false") => Ok(false),
+            Some("" | "true") => Ok(true),
+            Some(_) => Err(ApiError::new(
+                code,
+                format!("{name} is neither true nor false: true {meaning}"),
+            )),
         }
     }
 }

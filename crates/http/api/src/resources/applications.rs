@@ -1,35 +1,29 @@
 //! `/v1/apps`: applications with their own secret and role, as an alternative to the agents' token.
 
-use axum::body::Body;
 use axum::extract::{Path, Request};
 use axum::response::Response;
-use bytes::Bytes;
-use http::request::Parts;
-use serde::Deserialize;
-use serde_json::{Value, json};
-use std::sync::Arc;
-use tidings_api_types::ErrorCode;
+use serde_json::json;
+use tidings_api_types::access::applications::{
+    ApplicationChange, ApplicationInfo, ApplicationList,
+};
+use tidings_api_types::{Done, ErrorCode};
 use tidings_timeline::StateView;
 use tracing::info;
 
 use crate::access::app_token::{AppRejection, AppToken};
 use crate::access::application::{
-    Application, POLICIES_PARAMETER, RECORD_PREFIX, Role, TokenCheck, check_token, find,
-    parse_record,
+    Application, POLICIES_PARAMETER, RECORD_PREFIX, TokenCheck, check_token, find, parse_record,
 };
 use crate::access::audit_log::AuditDetails;
-use crate::access::authorizer::Denied;
-use crate::access::caller::Identity;
 use crate::access::checked_caller::CheckedCaller;
 use crate::app::{App, ServerApp};
-use crate::backend::Backend;
 use crate::error::ApiError;
 use crate::handling::freshness::read_latest_state;
-use crate::handling::propose::change_record;
-use crate::handling::request_body::read_body;
+use crate::handling::propose::{delete_record, write_record};
+use crate::handling::request_body::{read_body, read_json};
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::json_response;
-use crate::resources::policies::{check_policies, warn_if_unguarded};
+use crate::resources::policies::{check_policies, unguarded_warning};
 
 const ID_BYTES_MAX: usize = 64;
 /// A key shorter than the hash output weakens HMAC-SHA-256 (RFC 7518, section 3.2).
@@ -38,55 +32,6 @@ const SECRET_BYTES_MAX: usize = 1_024;
 const APPLICATIONS_MAX: usize = 1_000;
 /// Largest token that a relay may ask about.
 const TOKEN_CHECK_BYTES_MAX: usize = 4_096;
-
-/// The body of `PUT /v1/apps/{id}`.
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase", deny_unknown_fields)]
-struct ApplicationChange {
-    /// Required for a new application.
-    secret: Option<String>,
-    role: Option<Role>,
-    policies: Option<Vec<String>>,
-}
-
-/// Finds the application that has signed a token.
-///
-/// # Errors
-/// No application has signed it, or it is not valid now.
-pub(crate) async fn identify(
-    app: &App,
-    token: &AppToken<'_>,
-    presented: &[u8],
-) -> Result<Arc<Identity>, ApiError> {
-    let timeline = match &app.backend {
-        Backend::Server(timeline) => timeline,
-        Backend::Relay(upstream) => {
-            let applications = &app.relay_applications;
-            return applications.identify(upstream, token, presented).await;
-        }
-    };
-    let view = timeline.state();
-    let identity = app.callers.of_application(&view, token.application());
-    match (check_token(&view, token), identity) {
-        (Ok(_), Some(identity)) => Ok(identity),
-        (Err(Some(rejection)), _) => Err(Denied::Application(rejection).into()),
-        _ => Err(Denied::WrongToken.into()),
-    }
-}
-
-/// Checks that a token was signed for this request. The signature covers the body, so this reads the whole body.
-pub(crate) async fn verify_request(
-    app: &App,
-    token: &AppToken<'_>,
-    parts: &Parts,
-    body: &mut Body,
-) -> Result<(), ApiError> {
-    let whole = std::mem::take(body);
-    let whole = read_body(app, whole, app.config.publish.body_bytes).await?;
-    *body = Body::from(Bytes::copy_from_slice(&whole));
-    let verified = token.verify_request(parts, &whole);
-    verified.map_err(|rejection| Denied::Application(rejection).into())
-}
 
 /// `POST /v1/apps/{id}/check`, for relays: the body is a token. An empty body asks whether the application, whose token
 /// the relay has checked before, still has the same permissions.
@@ -106,7 +51,7 @@ pub(crate) async fn check(
             check = check_for_relay(&app, &app.state(), &id, &presented, knows_policies);
         }
     }
-    Ok(json_response(&json!(check)))
+    Ok(json_response(&check))
 }
 
 fn check_for_relay(
@@ -144,11 +89,16 @@ pub(crate) async fn list(app: ServerApp) -> Result<Response, ApiError> {
         let id = &name[RECORD_PREFIX.len()..];
         let application = parse_record(&record.value);
         let (role, policies) = application.map(|it| (it.role, it.policies)).unzip();
-        json!({ "Id": id, "Role": role, "Policies": policies.unwrap_or_default() })
+        ApplicationInfo {
+            id: id.to_owned(),
+            role: role.map(Into::into),
+            policies: policies.unwrap_or_default(),
+            warning: None,
+        }
     });
-    Ok(json_response(
-        &json!({ "Applications": all.collect::<Value>() }),
-    ))
+    Ok(json_response(&ApplicationList {
+        applications: all.collect(),
+    }))
 }
 
 /// `PUT /v1/apps/{id}`.
@@ -164,9 +114,7 @@ pub(crate) async fn put(
             "invalid application ID: use 1 to {ID_BYTES_MAX} characters of a-z, A-Z, 0-9, '-', '_', '.' and '@'"
         )));
     }
-    let body = read_body(&app, request.into_body(), app.config.publish.body_bytes).await?;
-    let change: ApplicationChange =
-        serde_json::from_slice(&body).map_err(|error| invalid(error.to_string()))?;
+    let change: ApplicationChange = read_json(&app, request, ErrorCode::ApplicationInvalid).await?;
     let view = read_latest_state(&app).await?;
     let previous = find(&view, &id);
     if previous.is_none() && view.records(RECORD_PREFIX).count() >= APPLICATIONS_MAX {
@@ -199,37 +147,37 @@ pub(crate) async fn put(
     let role = change.role.or(old_role).unwrap_or_default();
     let policies = change.policies.unwrap_or(old_policies);
     check_policies(&view, &policies)?;
-    let record = serde_json::to_vec(&Application {
+    let application = Application {
         secret,
         role,
-        policies: policies.clone(),
-    });
-    let record = record.map_err(|error| ApiError::internal(error.to_string()))?;
-    write(&app, &id, Some(&record)).await?;
+        policies,
+    };
+    let record = format!("{RECORD_PREFIX}{id}");
+    write_record(&app, &record, &application, ErrorCode::ApplicationInvalid).await?;
     info!(application = id, ?role, "added or changed an application");
-    let mut description = json!({ "Id": id, "Role": role, "Policies": policies });
-    warn_if_unguarded(&app, &mut description);
+    let description = ApplicationInfo {
+        id,
+        role: Some(role.into()),
+        policies: application.policies,
+        warning: unguarded_warning(&app),
+    };
     let mut response = json_response(&description);
     response.extensions_mut().insert(AuditDetails {
         target: None,
-        details: description,
+        details: json!(description),
     });
     Ok(response)
 }
 
 /// `DELETE /v1/apps/{id}`.
 pub(crate) async fn delete(app: ServerApp, Path(id): Path<String>) -> Result<Response, ApiError> {
-    if !write(&app, &id, None).await? {
+    let record = format!("{RECORD_PREFIX}{id}");
+    if !delete_record(&app, &record, ErrorCode::ApplicationInvalid).await? {
         return Err(ApiError::new(
             ErrorCode::NoApplication,
             format!("there is no application {id:?}: tidings app list shows all"),
         ));
     }
     info!(application = id, "removed an application");
-    Ok(json_response(&json!({ "Done": true })))
-}
-
-async fn write(app: &App, id: &str, value: Option<&[u8]>) -> Result<bool, ApiError> {
-    let name = format!("{RECORD_PREFIX}{id}");
-    change_record(app, &name, value, ErrorCode::ApplicationInvalid).await
+    Ok(json_response(&Done::default()))
 }

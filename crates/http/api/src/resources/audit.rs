@@ -6,15 +6,15 @@ use std::time::{Duration, SystemTime};
 use axum::extract::Request;
 use axum::response::Response;
 use http::{HeaderMap, Method, StatusCode};
-use serde_json::json;
 use serde_json::value::to_raw_value;
-use tidings_api_types::ErrorCode;
+use tidings_api_types::access::audit::{AuditEntry, AuditedRequest, ReportingRelay};
+use tidings_api_types::{Done, ErrorCode};
 use tidings_event::{NewEvent, Timestamp};
 use tidings_timeline::CommandGroup;
 use tokio::time::timeout;
 use tracing::error;
 
-use crate::access::audit_log::{Act, AuditDetails, AuditEntry, address_of};
+use crate::access::audit_log::{AuditDetails, address_of, event_type};
 use crate::access::caller::Caller;
 use crate::app::{App, ServerApp};
 use crate::backend::Backend;
@@ -34,21 +34,21 @@ const REPORT_BYTES_MAX: usize = 4 << 10;
 /// How long a relay delays a denial for its report.
 const REPORT_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// Records an act with its result and the accessor ID of the caller's token. The caller gets the response afterwards,
-/// so that no act goes unrecorded. `is_executed`: a handler has made the response.
+/// Records a request with its result and the accessor ID of the caller's token. The caller gets the response afterwards,
+/// so that no request goes unrecorded. `is_executed`: a handler has made the response.
 pub(crate) async fn record(
     app: &App,
-    mut act: Act,
+    mut request: AuditedRequest,
     accessor: String,
     is_executed: bool,
     (status, details): (StatusCode, Option<AuditDetails>),
 ) {
     let (target, details) = details.map(|it| (it.target, it.details)).unzip();
     if let Some(target) = target.flatten() {
-        act.target = target;
+        request.target = target;
     }
     let entry = AuditEntry {
-        act,
+        request,
         accessor,
         allowed: is_executed && status != StatusCode::FORBIDDEN,
         status: status.as_u16(),
@@ -74,9 +74,9 @@ async fn store(app: &App, entry: &AuditEntry) {
         error!(
             reason,
             accessor = entry.accessor,
-            method = entry.act.method,
-            path = entry.act.path,
-            target = entry.act.target,
+            method = entry.request.method,
+            path = entry.request.path,
+            target = entry.request.target,
             status = entry.status,
             "cannot record an administrative request on the timeline"
         );
@@ -89,7 +89,10 @@ pub(crate) async fn record_denied(
     caller: Caller,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let relay = json!({ "Accessor": caller.identity().accessor, "Address": address_of(&request) });
+    let relay = ReportingRelay {
+        accessor: caller.identity().accessor.clone(),
+        address: address_of(&request),
+    };
     let body = read_body(&app, request.into_body(), REPORT_BYTES_MAX).await?;
     let mut entry: AuditEntry = serde_json::from_slice(&body)
         .map_err(|error| ApiError::new(ErrorCode::ReportInvalid, error.to_string()))?;
@@ -98,7 +101,7 @@ pub(crate) async fn record_denied(
     if app.authorizer.requires_token() {
         store(&app, &entry).await;
     }
-    Ok(json_response(&json!({ "Done": true })))
+    Ok(json_response(&Done::default()))
 }
 
 /// Reports a denied request to a server. The error is a sentence.
@@ -122,12 +125,12 @@ async fn report(upstream: &dyn Upstream, entry: &AuditEntry) -> Result<(), Strin
 }
 
 async fn publish(app: &App, entry: &AuditEntry) -> Result<(), ApiError> {
-    let (act, accessor) = (&entry.act, entry.accessor.as_str());
+    let (request, accessor) = (&entry.request, entry.accessor.as_str());
     let payload = to_raw_value(entry).map_err(|error| ApiError::internal(error.to_string()))?;
     let event = NewEvent {
         topic: TOPIC.into(),
-        r#type: act.event_type().into(),
-        key: act.target.as_str().into(),
+        r#type: event_type(request).into(),
+        key: request.target.as_str().into(),
         namespace: "".into(),
         filter_keys: (!accessor.is_empty()).then(|| vec![accessor.into()]),
         id: None,

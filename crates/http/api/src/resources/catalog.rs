@@ -3,11 +3,11 @@
 use axum::extract::{Path, RawQuery, Request};
 use axum::response::Response;
 use serde_json::{Value, json};
-use tidings_api_types::ErrorCode;
+use tidings_api_types::{Done, ErrorCode};
 use tidings_event::{NewEvent, OwnedNewEvent};
 use tidings_event_types::{
     RegisterTypeError, RegisteredType, TYPES_MAX, registered_type_records, registered_types_from,
-    rules_record_name, type_record_name,
+    rules_record, rules_record_name, type_record, type_record_name, with_rules_from,
 };
 use tidings_gluster::Catalog;
 use tidings_timeline::StateView;
@@ -18,7 +18,7 @@ use crate::error::{ApiError, excerpt};
 use crate::handling::freshness::{read_latest_state, read_state};
 use crate::handling::item_list::ItemList;
 use crate::handling::propose::change_records;
-use crate::handling::request_body::read_body;
+use crate::handling::request_body::read_json;
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::json_response;
 
@@ -56,7 +56,7 @@ fn find(
 ) -> Option<(String, Value)> {
     let types = registered_types_from(view, first);
     let mut types = types.map(|(name, registered)| match with_rules {
-        true => (name, registered.with_rules_from(view)),
+        true => (name, with_rules_from(registered, view)),
         false => (name, registered),
     });
     let (name, found) = types.find(|(_, registered)| is_wanted(registered))?;
@@ -73,7 +73,7 @@ pub(crate) async fn get(
     let record = view.record(&type_record_name(&topic, &r#type));
     let found = record.and_then(|record| serde_json::from_slice(&record.value).ok());
     let found: RegisteredType = found.ok_or_else(|| not_registered(&topic, &r#type))?;
-    Ok(json_response(&json!(found.with_rules_from(&view))))
+    Ok(json_response(&with_rules_from(found, &view)))
 }
 
 /// `PUT /v1/catalog/{topic}/{type}`.
@@ -82,9 +82,7 @@ pub(crate) async fn put(
     Path((topic, r#type)): Path<(String, String)>,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let body = read_body(&app, request.into_body(), app.config.publish.body_bytes).await?;
-    let given: RegisteredType = serde_json::from_slice(&body)
-        .map_err(|error| ApiError::new(ErrorCode::TypeInvalid, error.to_string()))?;
+    let given: RegisteredType = read_json(&app, request, ErrorCode::TypeInvalid).await?;
     for (field, in_body, in_path) in [
         ("Topic", &given.topic, &topic),
         ("Type", &given.r#type, &r#type),
@@ -108,8 +106,8 @@ pub(crate) async fn put(
         r#type,
         ..given
     };
-    let record = registered.to_record()?;
-    let rules = registered.to_rules_record()?;
+    let record = type_record(&registered)?;
+    let rules = rules_record(&registered)?;
     let name = type_record_name(&registered.topic, &registered.r#type);
     let view = read_latest_state(&app).await?;
     if view.record(&name).is_none() && registered_type_records(&view).count >= TYPES_MAX {
@@ -118,7 +116,7 @@ pub(crate) async fn put(
     let (topic, r#type) = (&registered.topic, &registered.r#type);
     change(&app, topic, r#type, Some(&record), rules.as_deref()).await?;
     info!(topic, r#type, "registered an event type");
-    Ok(json_response(&json!(registered)))
+    Ok(json_response(&registered))
 }
 
 /// `DELETE /v1/catalog/{topic}/{type}`.
@@ -127,7 +125,7 @@ pub(crate) async fn delete(
     Path((topic, r#type)): Path<(String, String)>,
 ) -> Result<Response, ApiError> {
     match change(&app, &topic, &r#type, None, None).await? {
-        true => Ok(json_response(&json!({ "Done": true }))),
+        true => Ok(json_response(&Done::default())),
         false => Err(not_registered(&topic, &r#type)),
     }
 }

@@ -3,18 +3,19 @@
 use axum::extract::{Path, Request};
 use axum::response::Response;
 use http::StatusCode;
-use serde_json::{Value, json};
+use serde_json::Value;
 use tidings_access::{
     POLICIES_MAX, POLICY_PREFIX, Policy, Rights, find_policy, is_built_in, policy_record,
 };
-use tidings_api_types::ErrorCode;
+use tidings_api_types::access::policies::{PolicyInfo, PolicyList, PolicyName};
+use tidings_api_types::{Done, ErrorCode};
 use tidings_timeline::StateView;
 use tracing::info;
 
 use crate::app::{App, ServerApp};
 use crate::error::ApiError;
 use crate::handling::freshness::read_latest_state;
-use crate::handling::propose::change_record;
+use crate::handling::propose::{delete_record, write_record};
 use crate::handling::request_body::read_body;
 use crate::protocol::response::json_response;
 
@@ -26,18 +27,21 @@ pub(crate) async fn list(app: ServerApp) -> Result<Response, ApiError> {
     let policies = view.records(POLICY_PREFIX).map(|(name, _)| {
         let name = &name[POLICY_PREFIX.len()..];
         let description = find_policy(&view, name).map(|policy| policy.description);
-        json!({ "Name": name, "Description": description.unwrap_or_default() })
+        PolicyName {
+            name: name.to_owned(),
+            description: description.unwrap_or_default(),
+        }
     });
-    Ok(json_response(
-        &json!({ "Policies": policies.collect::<Value>() }),
-    ))
+    Ok(json_response(&PolicyList {
+        policies: policies.collect(),
+    }))
 }
 
 /// `GET /v1/policies/{name}`.
 pub(crate) async fn get(app: ServerApp, Path(name): Path<String>) -> Result<Response, ApiError> {
     let view = read_latest_state(&app).await?;
     let policy = find_policy(&view, &name).ok_or_else(|| no_policy(&name))?;
-    Ok(json_response(&describe(&name, &policy)))
+    Ok(json_response(&PolicyInfo::new(name, &policy)))
 }
 
 /// `PUT /v1/policies/{name}`.
@@ -74,19 +78,13 @@ pub(crate) async fn put(
             "there are {POLICIES_MAX} policies, which is the maximum: delete one first"
         )));
     }
-    let record =
-        serde_json::to_vec(&policy).map_err(|error| ApiError::internal(error.to_string()))?;
-    change_record(
-        &app,
-        &policy_record(&name),
-        Some(&record),
-        ErrorCode::PolicyInvalid,
-    )
-    .await?;
+    let record = policy_record(&name);
+    write_record(&app, &record, &policy, ErrorCode::PolicyInvalid).await?;
     info!(policy = name, "added or changed a policy");
-    let mut description = describe(&name, &policy);
-    warn_if_unguarded(&app, &mut description);
-    Ok(json_response(&description))
+    Ok(json_response(&PolicyInfo {
+        warning: unguarded_warning(&app),
+        ..PolicyInfo::new(name, &policy)
+    }))
 }
 
 /// Whether a policy names its rules, even if there are none. An empty file does not.
@@ -95,13 +93,11 @@ fn has_rules_field(body: &[u8]) -> bool {
     policy["Rules"].is_array() || policy["rules"].is_array()
 }
 
-/// Adds a warning to the response if what was stored has no effect yet, because this server checks no tokens.
-pub(crate) fn warn_if_unguarded(app: &App, response: &mut Value) {
-    if !app.authorizer.requires_token() {
-        response["Warning"] =
-            "this server permits everything without a token: set http.token_file to limit access"
-                .into();
-    }
+/// A warning if what was stored has no effect yet, because this server checks no tokens.
+pub(crate) fn unguarded_warning(app: &App) -> Option<String> {
+    let warning =
+        "this server permits everything without a token: set http.token_file to limit access";
+    (!app.authorizer.requires_token()).then(|| warning.to_owned())
 }
 
 /// `DELETE /v1/policies/{name}`.
@@ -112,11 +108,11 @@ pub(crate) async fn delete(app: ServerApp, Path(name): Path<String>) -> Result<R
             format!("the policy {name} is built in and cannot be deleted"),
         ));
     }
-    if !change_record(&app, &policy_record(&name), None, ErrorCode::PolicyInvalid).await? {
+    if !delete_record(&app, &policy_record(&name), ErrorCode::PolicyInvalid).await? {
         return Err(no_policy(&name));
     }
     info!(policy = name, "deleted a policy");
-    Ok(json_response(&json!({ "Done": true })))
+    Ok(json_response(&Done::default()))
 }
 
 /// Checks that all these policies exist, so that a misspelled name does not silently grant nothing.
@@ -142,10 +138,4 @@ fn no_policy(name: &str) -> ApiError {
 
 fn missing(name: &str) -> String {
     format!("there is no policy {name:?}: tidings policy list shows all")
-}
-
-fn describe(name: &str, policy: &Policy) -> Value {
-    let mut description = json!(policy);
-    description["Name"] = name.into();
-    description
 }

@@ -1,15 +1,16 @@
 //! `/v1/tokens`: bearer tokens with limited permissions.
 
-use std::sync::Arc;
 use std::time::SystemTime;
 
-use axum::extract::{Path, Request, State};
+use axum::extract::{Path, Request};
 use axum::response::Response;
 use ring::rand::{SecureRandom as _, SystemRandom};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 use tidings_access::{NewToken, TOKEN_PREFIX, TOKENS_MAX, Token, token_record};
-use tidings_api_types::ErrorCode;
+use tidings_api_types::access::tokens::{
+    CreatedToken, OwnToken, TokenInfo, TokenList, TokenRequest,
+};
+use tidings_api_types::{Done, ErrorCode};
 use tidings_event::Timestamp;
 use tidings_go_format::GoDuration;
 use tidings_timeline::StateView;
@@ -20,14 +21,14 @@ use crate::access::audit_log::AuditDetails;
 use crate::access::caller::{Caller, Identity};
 use crate::access::checked_caller::{CheckedCaller, UNGUARDED_PARAMETER};
 use crate::access::denial_check::depends_on_state;
-use crate::app::{App, ServerApp};
+use crate::app::ServerApp;
 use crate::error::ApiError;
 use crate::handling::freshness::read_latest_state;
-use crate::handling::propose::change_record;
-use crate::handling::request_body::read_body;
+use crate::handling::propose::{delete_record, write_record};
+use crate::handling::request_body::{read_body, read_json};
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::json_response;
-use crate::resources::policies::{check_policies, warn_if_unguarded};
+use crate::resources::policies::{check_policies, unguarded_warning};
 
 const NAME_BYTES_MAX: usize = 256;
 /// Policies of one token.
@@ -35,27 +36,15 @@ const TOKEN_POLICIES_MAX: usize = 64;
 /// Largest token that a relay may ask about.
 const CHECKED_BYTES_MAX: usize = 16 << 10;
 
-/// The body of `POST /v1/tokens`.
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase", deny_unknown_fields)]
-struct TokenRequest {
-    #[serde(default)]
-    name: String,
-    policies: Vec<String>,
-    /// Duration after which the token expires, such as `720h`.
-    #[serde(default)]
-    ttl: Option<String>,
-}
-
 /// `GET /v1/tokens/self`: what the caller may do. Relays answer it too.
-pub(crate) async fn own(State(_): State<Arc<App>>, caller: Caller) -> Response {
+pub(crate) async fn own(caller: Caller) -> Response {
     let identity = caller.identity();
     let creator = identity.creator.clone().unwrap_or_default();
-    json_response(&json!({
-        "Accessor": identity.accessor,
-        "Policies": creator.policies,
-        "Unlimited": identity.grants.is_unlimited(),
-    }))
+    json_response(&OwnToken {
+        accessor: identity.accessor.clone(),
+        policies: creator.policies,
+        unlimited: identity.grants.is_unlimited(),
+    })
 }
 
 /// `GET /v1/tokens`.
@@ -66,9 +55,9 @@ pub(crate) async fn list(app: ServerApp) -> Result<Response, ApiError> {
         let accessor = &name[TOKEN_PREFIX.len()..];
         Some(describe(accessor, &Token::find(&view, accessor)?, now))
     });
-    Ok(json_response(
-        &json!({ "Tokens": tokens.collect::<Value>() }),
-    ))
+    Ok(json_response(&TokenList {
+        tokens: tokens.collect(),
+    }))
 }
 
 /// `GET /v1/tokens/{accessor}`.
@@ -85,9 +74,7 @@ pub(crate) async fn get(
 /// `POST /v1/tokens`. Only this response has the secret.
 pub(crate) async fn create(app: ServerApp, request: Request) -> Result<Response, ApiError> {
     let invalid = |message: String| ApiError::new(ErrorCode::TokenInvalid, message);
-    let body = read_body(&app, request.into_body(), app.config.publish.body_bytes).await?;
-    let request: TokenRequest =
-        serde_json::from_slice(&body).map_err(|error| invalid(error.to_string()))?;
+    let request: TokenRequest = read_json(&app, request, ErrorCode::TokenInvalid).await?;
     if request.name.len() > NAME_BYTES_MAX || request.name.contains(char::is_control) {
         return Err(invalid(format!(
             "invalid Name: use at most {NAME_BYTES_MAX} bytes of printable text"
@@ -112,12 +99,9 @@ pub(crate) async fn create(app: ServerApp, request: Request) -> Result<Response,
     filled.map_err(|_| ApiError::internal("the system provides no randomness"))?;
     let id = Ulid::generate();
     let created = NewToken::new(request.name, request.policies, now, expires, random, id);
-    let record = serde_json::to_vec(&created.token);
-    let record = record.map_err(|error| ApiError::internal(error.to_string()))?;
     let name = token_record(&created.accessor);
-    change_record(&app, &name, Some(&record), ErrorCode::TokenInvalid).await?;
+    write_record(&app, &name, &created.token, ErrorCode::TokenInvalid).await?;
     info!(accessor = created.accessor, "created a token");
-    let mut description = describe(&created.accessor, &created.token, now);
     let audited = AuditDetails {
         target: Some(created.accessor.clone()),
         details: json!({
@@ -126,9 +110,11 @@ pub(crate) async fn create(app: ServerApp, request: Request) -> Result<Response,
             "Expires": created.token.expires,
         }),
     };
-    description["Secret"] = created.secret.as_str().into();
-    warn_if_unguarded(&app, &mut description);
-    let mut response = json_response(&description);
+    let mut response = json_response(&CreatedToken {
+        token: describe(&created.accessor, &created.token, now),
+        secret: created.secret.as_str().to_owned(),
+        warning: unguarded_warning(&app),
+    });
     response.extensions_mut().insert(audited);
     Ok(response)
 }
@@ -139,11 +125,11 @@ pub(crate) async fn revoke(
     Path(accessor): Path<String>,
 ) -> Result<Response, ApiError> {
     let name = token_record(&accessor);
-    if !change_record(&app, &name, None, ErrorCode::TokenInvalid).await? {
+    if !delete_record(&app, &name, ErrorCode::TokenInvalid).await? {
         return Err(no_token(&accessor));
     }
     info!(accessor, "revoked a token");
-    Ok(json_response(&json!({ "Done": true })))
+    Ok(json_response(&Done::default()))
 }
 
 /// `POST /v1/tokens/check`, for relays: the body is the token of a client. The response is `null` if it is invalid.
@@ -151,7 +137,7 @@ pub(crate) async fn check(app: ServerApp, request: Request) -> Result<Response, 
     let query = QueryParameters::parse(request.uri().query());
     if query.flag(UNGUARDED_PARAMETER) == Ok(true) && !app.authorizer.requires_token() {
         let unlimited = CheckedCaller::from(&Identity::unlimited());
-        return Ok(json_response(&json!(unlimited)));
+        return Ok(json_response(&unlimited));
     }
     let relay = request.extensions().get().copied();
     let presented = read_body(&app, request.into_body(), CHECKED_BYTES_MAX).await?;
@@ -164,8 +150,8 @@ pub(crate) async fn check(app: ServerApp, request: Request) -> Result<Response, 
         identity = app.identify(&*app.timeline, &presented).await;
     }
     match identity.inspect_err(|error| app.refusal_log.record(relay, "", error)) {
-        Ok(identity) => Ok(json_response(&json!(CheckedCaller::from(&*identity)))),
-        Err(error) if error.is_denial() => Ok(json_response(&Value::Null)),
+        Ok(identity) => Ok(json_response(&CheckedCaller::from(&*identity))),
+        Err(error) if error.is_denial() => Ok(json_response(&None::<CheckedCaller>)),
         Err(error) => Err(error),
     }
 }
@@ -204,13 +190,13 @@ fn no_token(accessor: &str) -> ApiError {
     )
 }
 
-fn describe(accessor: &str, token: &Token, now: Timestamp) -> Value {
-    json!({
-        "Accessor": accessor,
-        "Name": token.name,
-        "Policies": token.policies,
-        "Created": token.created,
-        "Expires": token.expires,
-        "Expired": token.has_expired(now),
-    })
+fn describe(accessor: &str, token: &Token, now: Timestamp) -> TokenInfo {
+    TokenInfo {
+        accessor: accessor.to_owned(),
+        name: token.name.clone(),
+        policies: token.policies.clone(),
+        created: token.created,
+        expires: token.expires,
+        expired: token.has_expired(now),
+    }
 }

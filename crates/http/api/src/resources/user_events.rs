@@ -13,6 +13,7 @@ use http::HeaderValue;
 use serde::Serialize;
 use tidings_access::Permission;
 use tidings_api_types::ErrorCode;
+use tidings_api_types::pool::UserEvent;
 use tidings_timeline::CommandGroup;
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::warn;
@@ -44,34 +45,15 @@ fn may(caller: &Caller, permission: Permission, name: &str) -> bool {
     caller.grants().permits(permission, "", "UserEvent", name)
 }
 
-/// A user event in Consul's format. The filters are always empty.
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct ConsulEvent<'a> {
-    #[serde(rename = "ID")]
-    id: &'a str,
-    name: &'a str,
-    payload: Option<String>,
-    node_filter: &'static str,
-    service_filter: &'static str,
-    tag_filter: &'static str,
-    version: u32,
-    #[serde(rename = "LTime")]
-    ltime: u64,
-}
-
-impl<'a> From<&'a PoolEvent> for ConsulEvent<'a> {
-    fn from(event: &'a PoolEvent) -> ConsulEvent<'a> {
-        ConsulEvent {
-            id: &event.id,
-            name: &event.name,
-            payload: (!event.payload.is_empty()).then(|| BASE64.encode(&event.payload)),
-            node_filter: "",
-            service_filter: "",
-            tag_filter: "",
-            version: 1,
-            ltime: event.ltime,
-        }
+/// The event in Consul's format, whose filters are always empty.
+fn describe(event: PoolEvent) -> UserEvent {
+    UserEvent {
+        id: event.id,
+        name: event.name,
+        payload: (!event.payload.is_empty()).then(|| BASE64.encode(&event.payload)),
+        version: 1,
+        ltime: event.ltime,
+        ..UserEvent::default()
     }
 }
 
@@ -109,7 +91,7 @@ pub(crate) async fn fire(
         };
         ApiError::new(code, failure.to_string())
     })?;
-    respond(&ConsulEvent::from(&event))
+    respond(&describe(event))
 }
 
 /// Records a user event with the caller as its publisher, which Serf's messages cannot carry. If that fails, the servers
@@ -171,7 +153,7 @@ pub(crate) async fn list(
             () = app.shutdown.begun() => break (events, index),
         }
     };
-    let events: Vec<ConsulEvent<'_>> = events.iter().map(ConsulEvent::from).collect();
+    let events: Vec<UserEvent> = events.into_iter().map(describe).collect();
     let mut response = respond(&events)?;
     let headers = response.headers_mut();
     headers.insert(INDEX_HEADER, HeaderValue::from(index));
@@ -196,6 +178,7 @@ pub(crate) fn require_pool(app: &App) -> Result<&Arc<dyn Pool>, ApiError> {
     })
 }
 
+/// Keeps the fields in the order that Consul sends.
 fn respond(value: &impl Serialize) -> Result<Response, ApiError> {
     let mut body = serde_json::to_vec(value)
         .map_err(|error| ApiError::internal(format!("cannot serialize an event: {error}")))?;

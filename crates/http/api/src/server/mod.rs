@@ -1,5 +1,6 @@
 //! Accepts connections, and takes each request through validation and authorization to its handler.
 
+mod authorization;
 pub(crate) mod connection;
 pub(crate) mod endless_response;
 pub(crate) mod listener;

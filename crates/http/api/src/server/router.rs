@@ -1,5 +1,6 @@
+//! Takes each request through validation, authorization and limits to its handler, or on a relay to a server.
+
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use axum::Router;
 use axum::body::Body;
@@ -7,20 +8,17 @@ use axum::extract::{MatchedPath, Request, State};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
+use http::{HeaderMap, HeaderValue, Method, header};
 use http_body_util::BodyExt as _;
 use percent_encoding::percent_decode_str;
-use tidings_access::{Grants, Level, Right, Token};
 use tidings_api_types::ErrorCode;
+use tidings_api_types::access::audit::AuditedRequest;
 use tokio::time::sleep;
 use tracing::debug;
 
-use crate::access::app_token::{AppRejection, AppToken};
-use crate::access::audit_log::{Act, AuditDetails};
-use crate::access::authorizer::{Action, Denied, Requirement, presented_token};
-use crate::access::caller::{Caller, Identity};
-use crate::access::denial_check::{check_has_state, depends_on_state};
-use crate::access::jwt_callers::explain_refusal;
+use crate::access::audit_log::{AuditDetails, audited_request};
+use crate::access::authorizer::{Action, presented_token};
+use crate::access::caller::Caller;
 use crate::access::limits_by_address::{Caller as LimitedCaller, LimitsByAddress};
 use crate::app::App;
 use crate::backend::Backend;
@@ -30,8 +28,9 @@ use crate::handling::forward::{forward, forward_streaming};
 use crate::handling::request_body::with_decoded_body;
 use crate::protocol::cors;
 use crate::protocol::peer_address::PeerAddress;
+use crate::resources::audit;
 use crate::resources::stream::{self, DisguisedStatus};
-use crate::resources::{applications, audit};
+use crate::server::authorization::{Authorization, Denial};
 use crate::server::revocation::until_revoked;
 use crate::server::routes::{NOMAD_STREAM_PATH, Route, SNAPSHOT_PATH, needs_server, table};
 
@@ -48,7 +47,7 @@ fn add_routes(app: &Arc<App>, mut router: Router<Arc<App>>) -> Router {
     let gate = Gate {
         app: Arc::clone(app),
         table: table.into(),
-        unlimited: Arc::new(Identity::unlimited()),
+        authorization: Authorization::new(app),
     };
     router
         .fallback(|| async { not_found() })
@@ -61,8 +60,7 @@ fn add_routes(app: &Arc<App>, mut router: Router<Arc<App>>) -> Router {
 struct Gate {
     app: Arc<App>,
     table: Arc<[Route]>,
-    /// The caller with the agents' own token, and every caller of a server that requires none.
-    unlimited: Arc<Identity>,
+    authorization: Authorization,
 }
 
 /// Responds to a request.
@@ -137,16 +135,16 @@ impl Gate {
     /// Passes an authorized request to its handler, or, on a relay, to a server.
     async fn respond(&self, path: &str, request: Request, next: Next) -> Response {
         let app = &*self.app;
-        let act = self.audited_act(path, &request);
+        let audited = self.to_audit(path, &request);
         let request = match self.check(path, request).await {
             Ok(request) => request,
             Err(response) => {
                 // After a server error, the caller is unknown and nothing was decided.
-                if let Some(act) = act.filter(|_| response.status().is_client_error()) {
+                if let Some(audited) = audited.filter(|_| response.status().is_client_error()) {
                     let accessor = response.extensions().get::<DeniedAccessor>();
                     let accessor = accessor.map_or(String::new(), |it| it.0.clone());
                     let result = (response.status(), None);
-                    audit::record(app, act, accessor, false, result).await;
+                    audit::record(app, audited, accessor, false, result).await;
                 }
                 return *response;
             }
@@ -164,10 +162,10 @@ impl Gate {
         let mut response = executed.unwrap_or_else(|error| error_response(path, &headers, error));
         let status = response.status();
         // The server records what a relay forwards.
-        if let Some(act) = act.filter(|_| matches!(app.backend, Backend::Server(_))) {
+        if let Some(audited) = audited.filter(|_| matches!(app.backend, Backend::Server(_))) {
             let accessor = caller.identity().accessor.clone();
             let result = (status, response.extensions_mut().remove::<AuditDetails>());
-            audit::record(app, act, accessor, true, result).await;
+            audit::record(app, audited, accessor, true, result).await;
         }
         // Fails closed: a handler that has not limited the events to those of the caller sends nothing.
         let is_error = status.is_client_error() || status.is_server_error();
@@ -190,14 +188,17 @@ impl Gate {
 
     /// What the audit log records about the request; `None` if it records nothing. A server without a token cannot
     /// tell its callers apart.
-    fn audited_act(&self, path: &str, request: &Request) -> Option<Act> {
+    fn to_audit(&self, path: &str, request: &Request) -> Option<AuditedRequest> {
         let app = &self.app;
         if !app.authorizer.requires_token() && matches!(app.backend, Backend::Server(_)) {
             return None;
         }
         let mut routes = self.table.iter();
         let route = routes.find(|it| it.path == path && it.method == *request.method())?;
-        route.action.is_audited().then(|| Act::new(path, request))
+        route
+            .action
+            .is_audited()
+            .then(|| audited_request(path, request))
     }
 
     /// The servers to forward to, if this agent is a relay and cannot handle the path itself.
@@ -256,6 +257,7 @@ impl Gate {
         }
         let (mut parts, mut body) = request.into_parts();
         match self
+            .authorization
             .authorize_or_confirm_denial(action, &parts, &mut body)
             .await
         {
@@ -308,188 +310,11 @@ impl Gate {
         limits.admit(&limited, http)?;
         Ok(limits.measure(limited, http, body))
     }
-
-    /// Authorizes a request. A server denies it only if its tokens and policies are current.
-    async fn authorize_or_confirm_denial(
-        &self,
-        action: Option<Action>,
-        parts: &Parts,
-        body: &mut Body,
-    ) -> Result<Caller, Denial> {
-        let timeline = match &self.app.backend {
-            Backend::Server(timeline) if self.app.authorizer.requires_token() => Some(&**timeline),
-            _ => None,
-        };
-        let presented = presented_token(&parts.headers);
-        let mut checked = timeline
-            .filter(|_| presented.is_some_and(depends_on_state))
-            .map(|timeline| (timeline, timeline.state().records_version()));
-        loop {
-            let denial = match self.authorize(action, parts, body).await {
-                Err(denial) if denial.error.status == StatusCode::FORBIDDEN => denial,
-                decided => return decided,
-            };
-            if let (Some(timeline), None) = (timeline, presented) {
-                check_has_state(timeline)?;
-            }
-            let Some((timeline, version)) = checked.take() else {
-                return Err(denial);
-            };
-            if !self.app.denial_check.is_outdated(timeline, version).await? {
-                return Err(denial);
-            }
-        }
-    }
-
-    /// Finds out who sends the request, and whether it may do the action.
-    async fn authorize(
-        &self,
-        action: Option<Action>,
-        parts: &Parts,
-        body: &mut Body,
-    ) -> Result<Caller, Denial> {
-        let identity = match self.app.authorizer.authorize(action, parts) {
-            Ok(()) => match self.identify_at_unguarded_relay(action, parts).await? {
-                Some(identity) => identity,
-                None => return Ok(Caller::new(Arc::clone(&self.unlimited), false)),
-            },
-            Err(Denied::NoToken) => self.anonymous().ok_or(Denied::NoToken)?,
-            Err(Denied::WrongToken) => {
-                let presented = presented_token(&parts.headers).ok_or(Denied::NoToken)?;
-                if let Some(token) = AppToken::parse(presented) {
-                    return self
-                        .authorize_application(action, &token, parts, body)
-                        .await;
-                }
-                self.identify(presented).await?
-            }
-            Err(denied) => return Err(denied.into()),
-        };
-        if identity.grants.has_right(Right::Agents, Level::Write)
-            && self.app.authorizer.has_own_client_token(&parts.headers)
-        {
-            return Ok(Caller::new(Arc::clone(&self.unlimited), false));
-        }
-        let requirement = action.ok_or(Denied::Undeclared)?.requirement();
-        match is_met(requirement, &identity.grants) {
-            true => Ok(Caller::new(
-                identity,
-                matches!(requirement, Requirement::Events(_)),
-            )),
-            false => Err(Denial {
-                error: missing_permission(requirement),
-                accessor: identity.accessor.clone(),
-            }),
-        }
-    }
-
-    /// Finds the owner of a bearer token.
-    async fn identify(&self, presented: &[u8]) -> Result<Arc<Identity>, ApiError> {
-        match &self.app.backend {
-            Backend::Server(timeline) => self.app.identify(&**timeline, presented).await,
-            Backend::Relay(upstream) => {
-                let found = self.app.relay_callers.find(upstream, presented).await;
-                found.map_err(|error| explain_refusal(error, presented, SystemTime::now().into()))
-            }
-        }
-    }
-
-    /// Finds the owner of a stored token at a relay that requires none, so that the token has the same effect as at a
-    /// server. `None` if the request has no such token, or no server can check it: the client could have left it out.
-    async fn identify_at_unguarded_relay(
-        &self,
-        action: Option<Action>,
-        parts: &Parts,
-    ) -> Result<Option<Arc<Identity>>, ApiError> {
-        let applies = matches!(self.app.backend, Backend::Relay(_))
-            && !self.app.authorizer.requires_token()
-            && !matches!(action, Some(Action::ReadHealth | Action::ReadPage));
-        let presented = presented_token(&parts.headers);
-        let Some(presented) = presented.filter(|it| applies && Token::accessor_of(it).is_some())
-        else {
-            return Ok(None);
-        };
-        match self.identify(presented).await {
-            Err(error) if error.status == StatusCode::FORBIDDEN => Err(error),
-            found => Ok(found.ok()),
-        }
-    }
-
-    /// The sender of requests without a token; `None` if they are not permitted. A relay permits none.
-    fn anonymous(&self) -> Option<Arc<Identity>> {
-        match &self.app.backend {
-            Backend::Server(timeline) => self.app.callers.anonymous(&timeline.state()),
-            Backend::Relay(_) => None,
-        }
-    }
-
-    /// Authorizes a request that an application has signed.
-    async fn authorize_application(
-        &self,
-        action: Option<Action>,
-        token: &AppToken<'_>,
-        parts: &Parts,
-        body: &mut Body,
-    ) -> Result<Caller, Denial> {
-        let presented = presented_token(&parts.headers).ok_or(Denied::NoToken)?;
-        let identity = applications::identify(&self.app, token, presented).await?;
-        let requirement = action.ok_or(Denied::Undeclared)?.requirement();
-        if !is_met(requirement, &identity.grants) {
-            return Err(Denial {
-                error: Denied::Application(AppRejection::Role).into(),
-                accessor: identity.accessor.clone(),
-            });
-        }
-        applications::verify_request(&self.app, token, parts, body).await?;
-        Ok(Caller::new(
-            identity,
-            matches!(requirement, Requirement::Events(_)),
-        ))
-    }
-}
-
-/// Why a request is denied, and to whom.
-struct Denial {
-    error: ApiError,
-    /// Accessor ID of the token; empty if it is unknown.
-    accessor: String,
 }
 
 /// In the response to a denied request: who sent it.
 #[derive(Clone)]
 struct DeniedAccessor(String);
-
-impl<E: Into<ApiError>> From<E> for Denial {
-    fn from(error: E) -> Denial {
-        Denial {
-            error: error.into(),
-            accessor: String::new(),
-        }
-    }
-}
-
-/// Tells the owner of a valid token what it lacks.
-fn missing_permission(requirement: Requirement) -> ApiError {
-    let missing = match requirement {
-        Requirement::Nothing => return ApiError::permission_denied(),
-        Requirement::Events(permission) => format!("the permission {permission:?}"),
-        Requirement::Right(right, level) => format!("the right {right:?} = {level:?}"),
-    };
-    let message = format!(
-        "Permission denied: the policies of this token lack {}",
-        missing.to_lowercase()
-    );
-    ApiError::new(ErrorCode::PermissionDenied, message)
-}
-
-/// Whether these permissions are enough for the action; for events, whether they permit it for some.
-fn is_met(requirement: Requirement, grants: &Grants) -> bool {
-    match requirement {
-        Requirement::Nothing => true,
-        Requirement::Events(permission) => grants.permits_some(permission),
-        Requirement::Right(right, level) => grants.has_right(right, level),
-    }
-}
 
 /// The error in the form that clients of this path expect.
 fn error_response(path: &str, request: &HeaderMap, error: ApiError) -> Response {
@@ -525,6 +350,7 @@ fn method_not_allowed(path: &str, declared: &[&Route]) -> Response {
 #[cfg(test)]
 mod tests {
     use axum::routing::get;
+    use http::StatusCode;
     use tower::ServiceExt;
 
     use super::*;

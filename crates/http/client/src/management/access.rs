@@ -1,24 +1,50 @@
 use reqwest::Method;
-use serde_json::Value;
+use serde_json::{Value, json};
+use tidings_api_types::access::issuers::{Issuer, IssuerInfo, IssuerList};
+use tidings_api_types::access::policies::{Policy, PolicyInfo, PolicyList};
+use tidings_api_types::access::tokens::{
+    CreatedToken, OwnToken, TokenInfo, TokenList, TokenRequest,
+};
 
 use crate::error::ClientError;
+use crate::received::Received;
 use crate::transport::client::Client;
 
-/// Tokens, policies and issuers of tokens. The agent's `/v1/openapi.json` describes the JSON.
+/// Tokens, policies and issuers of tokens.
 impl Client {
     /// Lists all tokens, without their secrets.
     ///
     /// # Errors
     /// The agent does not respond, or rejects the request.
-    pub async fn tokens(&self) -> Result<Value, ClientError> {
+    pub async fn list_tokens(&self) -> Result<Received<TokenList>, ClientError> {
         self.request_json(Method::GET, &["v1", "tokens"], &[], None)
             .await
     }
 
-    /// Describes a token, which its accessor ID names; `self` is the client's own.
+    /// Like [`Client::list_tokens`], with plain JSON.
+    pub async fn tokens(&self) -> Result<Value, ClientError> {
+        self.list_tokens().await.map(Received::into_json)
+    }
+
+    /// Describes the token with this accessor ID.
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the code `no_token`: it does not exist.
+    pub async fn get_token(&self, accessor: &str) -> Result<Received<TokenInfo>, ClientError> {
+        self.request_json(Method::GET, &["v1", "tokens", accessor], &[], None)
+            .await
+    }
+
+    /// Describes the client's own token.
+    ///
+    /// # Errors
+    /// The agent does not respond, or rejects the request.
+    pub async fn own_token(&self) -> Result<Received<OwnToken>, ClientError> {
+        self.request_json(Method::GET, &["v1", "tokens", "self"], &[], None)
+            .await
+    }
+
+    /// Like [`Client::get_token`], or like [`Client::own_token`] for `self`, with plain JSON.
     pub async fn token(&self, accessor: &str) -> Result<Value, ClientError> {
         self.request_json(Method::GET, &["v1", "tokens", accessor], &[], None)
             .await
@@ -28,6 +54,15 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Refused`]: the request is invalid, or the client may not create tokens.
+    pub async fn add_token(
+        &self,
+        request: &TokenRequest,
+    ) -> Result<Received<CreatedToken>, ClientError> {
+        self.request_json(Method::POST, &["v1", "tokens"], &[], Some(&json!(request)))
+            .await
+    }
+
+    /// Like [`Client::add_token`], with plain JSON.
     pub async fn create_token(&self, request: &Value) -> Result<Value, ClientError> {
         self.request_json(Method::POST, &["v1", "tokens"], &[], Some(request))
             .await
@@ -46,24 +81,49 @@ impl Client {
     ///
     /// # Errors
     /// The agent does not respond, or rejects the request.
-    pub async fn policies(&self) -> Result<Value, ClientError> {
+    pub async fn list_policies(&self) -> Result<Received<PolicyList>, ClientError> {
         self.request_json(Method::GET, &["v1", "policies"], &[], None)
             .await
+    }
+
+    /// Like [`Client::list_policies`], with plain JSON.
+    pub async fn policies(&self) -> Result<Value, ClientError> {
+        self.list_policies().await.map(Received::into_json)
     }
 
     /// Reads a policy.
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the code `no_policy`: it does not exist.
-    pub async fn policy(&self, name: &str) -> Result<Value, ClientError> {
+    pub async fn get_policy(&self, name: &str) -> Result<Received<PolicyInfo>, ClientError> {
         self.request_json(Method::GET, &["v1", "policies", name], &[], None)
             .await
+    }
+
+    /// Like [`Client::get_policy`], with plain JSON.
+    pub async fn policy(&self, name: &str) -> Result<Value, ClientError> {
+        self.get_policy(name).await.map(Received::into_json)
     }
 
     /// Adds or replaces a policy.
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the code `policy_invalid`: the message says why.
+    pub async fn set_policy(
+        &self,
+        name: &str,
+        policy: &Policy,
+    ) -> Result<Received<PolicyInfo>, ClientError> {
+        self.request_json(
+            Method::PUT,
+            &["v1", "policies", name],
+            &[],
+            Some(&json!(policy)),
+        )
+        .await
+    }
+
+    /// Like [`Client::set_policy`], with plain JSON.
     pub async fn put_policy(&self, name: &str, policy: &Value) -> Result<Value, ClientError> {
         self.request_json(Method::PUT, &["v1", "policies", name], &[], Some(policy))
             .await
@@ -82,15 +142,35 @@ impl Client {
     ///
     /// # Errors
     /// The agent does not respond, or rejects the request.
-    pub async fn issuers(&self) -> Result<Value, ClientError> {
+    pub async fn list_issuers(&self) -> Result<Received<IssuerList>, ClientError> {
         self.request_json(Method::GET, &["v1", "issuers"], &[], None)
             .await
+    }
+
+    /// Like [`Client::list_issuers`], with plain JSON.
+    pub async fn issuers(&self) -> Result<Value, ClientError> {
+        self.list_issuers().await.map(Received::into_json)
     }
 
     /// Adds or replaces an issuer of tokens.
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the code `issuer_invalid`: the message says why.
+    pub async fn set_issuer(
+        &self,
+        name: &str,
+        issuer: &Issuer,
+    ) -> Result<Received<IssuerInfo>, ClientError> {
+        self.request_json(
+            Method::PUT,
+            &["v1", "issuers", name],
+            &[],
+            Some(&json!(issuer)),
+        )
+        .await
+    }
+
+    /// Like [`Client::set_issuer`], with plain JSON.
     pub async fn put_issuer(&self, name: &str, issuer: &Value) -> Result<Value, ClientError> {
         self.request_json(Method::PUT, &["v1", "issuers", name], &[], Some(issuer))
             .await

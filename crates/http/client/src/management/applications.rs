@@ -1,24 +1,43 @@
 use reqwest::Method;
-use serde_json::Value;
+use serde_json::{Value, json};
+use tidings_api_types::access::applications::{
+    ApplicationChange, ApplicationInfo, ApplicationList,
+};
 
 use crate::error::ClientError;
+use crate::received::Received;
 use crate::transport::client::Client;
 
-/// Applications: programs with a secret and a role of their own. The agent's `/v1/openapi.json` describes the JSON.
+/// Applications: programs with a secret and a role of their own.
 impl Client {
     /// Lists all applications, without their secrets.
     ///
     /// # Errors
     /// The agent does not respond, or rejects the request.
-    pub async fn applications(&self) -> Result<Value, ClientError> {
+    pub async fn list_applications(&self) -> Result<Received<ApplicationList>, ClientError> {
         self.request_json(Method::GET, &["v1", "apps"], &[], None)
             .await
+    }
+
+    /// Like [`Client::list_applications`], with plain JSON.
+    pub async fn applications(&self) -> Result<Value, ClientError> {
+        self.list_applications().await.map(Received::into_json)
     }
 
     /// Adds an application or changes it. Fields missing in `change` keep their values.
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the code `application_invalid`: the change is invalid.
+    pub async fn set_application(
+        &self,
+        id: &str,
+        change: &ApplicationChange,
+    ) -> Result<Received<ApplicationInfo>, ClientError> {
+        self.request_json(Method::PUT, &["v1", "apps", id], &[], Some(&json!(change)))
+            .await
+    }
+
+    /// Like [`Client::set_application`], with plain JSON.
     pub async fn put_application(&self, id: &str, change: &Value) -> Result<Value, ClientError> {
         self.request_json(Method::PUT, &["v1", "apps", id], &[], Some(change))
             .await

@@ -1,33 +1,48 @@
 use reqwest::Method;
-use serde_json::Value;
+use serde_json::{Value, json};
+use tidings_api_types::catalog::{RegisteredType, TypeList};
 
 use crate::error::ClientError;
+use crate::received::Received;
 use crate::transport::client::Client;
 
-/// The catalog of event types. The agent's `/v1/openapi.json` describes the JSON.
+/// The catalog of event types.
 impl Client {
-    /// Lists the registered event types and those of GlusterFS.
-    ///
-    /// # Errors
-    /// The agent does not respond, or rejects the request.
+    /// Like [`Client::catalog_with_rules`], without the rules.
     pub async fn catalog(&self) -> Result<Value, ClientError> {
         self.item_list(&["v1", "catalog"], &[], "Types").await
     }
 
-    /// Like [`Client::catalog`], but types also have their `Rules`.
+    /// Lists the registered event types with their rules, and the types of GlusterFS.
     ///
     /// # Errors
     /// The agent does not respond, or rejects the request.
+    pub async fn list_types(&self) -> Result<Received<TypeList>, ClientError> {
+        let query = [("rules", "true")];
+        self.item_list(&["v1", "catalog"], &query, "Types").await
+    }
+
+    /// Like [`Client::list_types`], with plain JSON.
     pub async fn catalog_with_rules(&self) -> Result<Value, ClientError> {
         let query = [("rules", "true")];
         self.item_list(&["v1", "catalog"], &query, "Types").await
     }
 
-    /// Registers an event type, or replaces its registration: `{"Means":…,"Schema":…,"Check":…,"Rules":…}`.
+    /// Registers an event type, or replaces its registration.
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the code `schema_invalid` or `rules_invalid`. An agent of a version without rules
     /// rejects them with `type_invalid`.
+    pub async fn set_type(
+        &self,
+        registered: &RegisteredType,
+    ) -> Result<Received<RegisteredType>, ClientError> {
+        let path = ["v1", "catalog", &registered.topic, &registered.r#type];
+        self.request_json(Method::PUT, &path, &[], Some(&json!(registered)))
+            .await
+    }
+
+    /// Like [`Client::set_type`], with plain JSON: `{"Means":…,"Schema":…,"Check":…,"Rules":…}`.
     pub async fn register_type(
         &self,
         topic: &str,

@@ -1,27 +1,39 @@
 use reqwest::Method;
-use serde_json::Value;
+use serde_json::{Value, json};
+use tidings_api_types::counters::{Counter, CounterDefinition, CounterList};
 
 use crate::error::ClientError;
+use crate::received::Received;
 use crate::transport::client::Client;
 
-/// Counters of events, which `/v1/metrics` exports. The agent's `/v1/openapi.json` describes the JSON.
+/// Counters of events, which `/v1/metrics` exports.
 impl Client {
     /// Lists the counters, without their groups.
     ///
     /// # Errors
     /// The agent does not respond, or rejects the request.
-    pub async fn counters(&self) -> Result<Value, ClientError> {
+    pub async fn list_counters(&self) -> Result<Received<CounterList>, ClientError> {
         self.request_json(Method::GET, &["v1", "counters"], &[], None)
             .await
+    }
+
+    /// Like [`Client::list_counters`], with plain JSON.
+    pub async fn counters(&self) -> Result<Value, ClientError> {
+        self.list_counters().await.map(Received::into_json)
     }
 
     /// Returns a counter with its groups.
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the code `no_counter`: it does not exist.
-    pub async fn counter(&self, name: &str) -> Result<Value, ClientError> {
+    pub async fn get_counter(&self, name: &str) -> Result<Received<Counter>, ClientError> {
         self.request_json(Method::GET, &["v1", "counters", name], &[], None)
             .await
+    }
+
+    /// Like [`Client::get_counter`], with plain JSON.
+    pub async fn counter(&self, name: &str) -> Result<Value, ClientError> {
+        self.get_counter(name).await.map(Received::into_json)
     }
 
     /// Adds a counter or replaces it. With the same definition, it keeps its numbers.
@@ -29,6 +41,24 @@ impl Client {
     /// # Errors
     /// [`ClientError::Refused`] with the code `counter_invalid`, or with `counter_exists`: `new` is true, and the counter
     /// exists with another definition.
+    pub async fn set_counter(
+        &self,
+        name: &str,
+        definition: &CounterDefinition,
+        new: bool,
+    ) -> Result<Received<Counter>, ClientError> {
+        let query = new.then_some(("new", "true"));
+        let path = ["v1", "counters", name];
+        self.request_json(
+            Method::PUT,
+            &path,
+            query.as_slice(),
+            Some(&json!(definition)),
+        )
+        .await
+    }
+
+    /// Like [`Client::set_counter`], with plain JSON.
     pub async fn put_counter(
         &self,
         name: &str,
@@ -44,7 +74,7 @@ impl Client {
     /// Removes a counter.
     ///
     /// # Errors
-    /// As [`counter`](Client::counter).
+    /// As [`Client::get_counter`].
     pub async fn remove_counter(&self, name: &str) -> Result<Value, ClientError> {
         self.request_json(Method::DELETE, &["v1", "counters", name], &[], None)
             .await

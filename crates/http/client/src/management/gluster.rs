@@ -1,28 +1,45 @@
 use reqwest::Method;
-use serde_json::Value;
+use serde_json::{Value, json};
+use tidings_api_types::gluster::{GlusterSettings, GlusterSettingsChange};
+use tidings_api_types::pool::Peer;
 
 use crate::cluster::status::Status;
 use crate::error::ClientError;
+use crate::received::Received;
 use crate::transport::client::Client;
 
 const PATH: [&str; 3] = ["v1", "gluster", "settings"];
 
-/// Settings that all agents share for Gluster's events. The agent's `/v1/openapi.json` describes the JSON.
+/// Settings that all agents share for Gluster's events.
 impl Client {
     /// Returns the settings.
     ///
     /// # Errors
     /// The agent does not respond, or rejects the request.
-    pub async fn gluster_settings(&self) -> Result<Value, ClientError> {
+    pub async fn get_gluster_settings(&self) -> Result<Received<GlusterSettings>, ClientError> {
         // Consistent, so that it includes all earlier changes.
         let query = [("consistent", "true")];
         self.request_json(Method::GET, &PATH, &query, None).await
+    }
+
+    /// Like [`Client::get_gluster_settings`], with plain JSON.
+    pub async fn gluster_settings(&self) -> Result<Value, ClientError> {
+        self.get_gluster_settings().await.map(Received::into_json)
     }
 
     /// Changes settings, and returns all of them. Fields missing in `change` keep their values.
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the code `gluster_settings_invalid`: the change is invalid.
+    pub async fn set_gluster_settings(
+        &self,
+        change: &GlusterSettingsChange,
+    ) -> Result<Received<GlusterSettings>, ClientError> {
+        self.request_json(Method::PUT, &PATH, &[], Some(&json!(change)))
+            .await
+    }
+
+    /// Like [`Client::set_gluster_settings`], with plain JSON.
     pub async fn change_gluster_settings(&self, change: &Value) -> Result<Value, ClientError> {
         self.request_json(Method::PUT, &PATH, &[], Some(change))
             .await
@@ -42,8 +59,13 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the status 501: the agent is not in a pool.
-    pub async fn peers(&self) -> Result<Value, ClientError> {
+    pub async fn list_peers(&self) -> Result<Received<Vec<Peer>>, ClientError> {
         self.request_json(Method::GET, &["v1", "peers"], &[], None)
             .await
+    }
+
+    /// Like [`Client::list_peers`], with plain JSON.
+    pub async fn peers(&self) -> Result<Value, ClientError> {
+        self.list_peers().await.map(Received::into_json)
     }
 }

@@ -7,15 +7,14 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
 use clap::Args;
-use serde::Deserialize;
 use serde_json::{Value, json};
-use tidings_client::{Client, ClientError};
-use tidings_event_types::RegisteredType;
+use tidings_api_types::catalog::RegisteredType;
+use tidings_client::Client;
 use tidings_gluster::{Catalog, EventType, Group, ValueForm, matches_pattern};
 
 use crate::terminal::output::{self, Format, Style, TerminalStyle};
 use crate::terminal::printable::printable;
-use crate::terminal::table::table;
+use crate::terminal::table::{printable_row, table};
 use register::{CatalogVerb, SearchArgs};
 
 /// Describe event types, or register one.
@@ -48,7 +47,8 @@ async fn search(args: SearchArgs, client: &Client) -> anyhow::Result<ExitCode> {
     let is_json = args.json || args.output == Format::Json;
     let pattern = args.pattern.as_deref().unwrap_or("*");
     // The types of GlusterFS are built in, so they can be shown without an agent.
-    let registered = registered_types(client).await.unwrap_or_else(|error| {
+    let registered = client.list_types().await.map(|it| it.into_inner().types);
+    let registered = registered.unwrap_or_else(|error| {
         let error = printable(&error.to_string()).into_owned();
         eprintln!("warning: cannot list the registered event types: {error}");
         Vec::new()
@@ -72,17 +72,6 @@ async fn search(args: SearchArgs, client: &Client) -> anyhow::Result<ExitCode> {
     };
     output::print(&text).context("cannot write to standard output")?;
     Ok(ExitCode::SUCCESS)
-}
-
-async fn registered_types(client: &Client) -> Result<Vec<RegisteredType>, ClientError> {
-    #[derive(Deserialize, Default)]
-    #[serde(rename_all = "PascalCase")]
-    struct Answer {
-        types: Vec<RegisteredType>,
-    }
-    let answer = client.catalog_with_rules().await?;
-    let answer: Answer = serde_json::from_value(answer).unwrap_or_default();
-    Ok(answer.types)
 }
 
 fn find<'a>(pattern: &str, registered: &'a [RegisteredType]) -> Vec<CatalogEntry<'a>> {
@@ -152,8 +141,7 @@ fn render_all(entries: &[CatalogEntry<'_>]) -> String {
                 CatalogEntry::Gluster(event_type) => event_type.number.to_string(),
                 CatalogEntry::Registered(_) => "-".to_owned(),
             };
-            let cells = [&number, entry.name(), entry.topic(), entry.description()];
-            cells.map(|cell| printable(cell).into_owned()).to_vec()
+            printable_row([&number, entry.name(), entry.topic(), entry.description()])
         })
         .collect();
     table(&["NUMBER", "TYPE", "TOPIC", "DESCRIPTION"], &rows)

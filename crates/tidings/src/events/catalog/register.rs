@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use serde_json::{Map, Value, json};
+use tidings_api_types::catalog::RegisteredType;
 use tidings_client::Client;
 
 use crate::events::publish::read_payload;
@@ -130,15 +131,15 @@ impl RegisterArgs {
 pub async fn register(args: RegisterArgs, client: &Client) -> anyhow::Result<ExitCode> {
     let name = full_name(&args.topic, &args.event_type);
     let rules = args.rules()?;
-    let mut event_type = json!({
-        "Means": args.means.unwrap_or_default(),
-        "Schema": args.schema.as_deref().map(read_payload).transpose()?,
-        "Check": args.check,
-    });
-    // Agents of earlier versions reject the field.
-    if !rules.is_null() {
-        event_type["Rules"] = rules;
-    }
+    let event_type = RegisteredType {
+        means: args.means.unwrap_or_default(),
+        schema: json!(args.schema.as_deref().map(read_payload).transpose()?),
+        check: args.check,
+        rules,
+        ..RegisteredType::default()
+    };
+    // As plain JSON, so that the response may have fields of later versions.
+    let event_type = json!(event_type);
     let registered = client.register_type(&args.topic, &args.event_type, &event_type);
     let registered = registered.await;
     let registered = registered.with_context(|| format!("cannot register event type {name}"))?;

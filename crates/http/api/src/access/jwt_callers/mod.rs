@@ -17,7 +17,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
-use tidings_access::{Creator, Grants, ISSUER_PREFIX, Issuer, POLICY_PREFIX, grants_of};
+use tidings_access::{
+    Creator, Grants, ISSUER_PREFIX, Issuer, POLICY_PREFIX, find_issuer, grants_of,
+};
 use tidings_api_types::ErrorCode;
 use tidings_delivery::OutgoingProxy;
 use tidings_event::Timestamp;
@@ -268,7 +270,7 @@ impl Known {
         let previous = std::mem::take(&mut self.issuers);
         for (record, _) in view.records(ISSUER_PREFIX) {
             let name = record[ISSUER_PREFIX.len()..].to_owned();
-            let Some(issuer) = Issuer::find(view, &name) else {
+            let Some(issuer) = find_issuer(view, &name) else {
                 continue;
             };
             let mut others = previous.values().chain(self.issuers.values());

@@ -3,9 +3,11 @@ mod gzip;
 use std::ops::Deref;
 
 use axum::body::{Body, Bytes};
+use axum::extract::Request;
 use bytes::BytesMut;
 use http_body::Body as _;
 use http_body_util::BodyExt as _;
+use serde::de::DeserializeOwned;
 use tidings_api_types::ErrorCode;
 use tokio::time::{Instant, timeout_at};
 
@@ -26,6 +28,19 @@ impl Deref for RequestBody {
     fn deref(&self) -> &[u8] {
         &self.bytes
     }
+}
+
+/// Reads a body of JSON, within the limit of a transaction.
+///
+/// # Errors
+/// As [`read_body`], and the code `invalid` if the body is not a `T`.
+pub(crate) async fn read_json<T: DeserializeOwned>(
+    app: &App,
+    request: Request,
+    invalid: ErrorCode,
+) -> Result<T, ApiError> {
+    let body = read_body(app, request.into_body(), app.config.publish.body_bytes).await?;
+    serde_json::from_slice(&body).map_err(|error| ApiError::new(invalid, error.to_string()))
 }
 
 /// Reads a whole body of at most `limit` bytes.

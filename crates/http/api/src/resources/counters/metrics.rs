@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidings_counters::{CounterReport, GroupReport, Report};
+use tidings_counters::{CounterReport, GroupReport, Report, label_names};
 use tidings_event::{Severity, Timestamp};
 use tidings_prometheus::{Exposition, label};
 
@@ -120,7 +120,7 @@ fn append_counters(counters: &[&CounterReport], is_current: bool, text: &mut Exp
 fn append_groups(counters: &[&CounterReport], is_current: bool, text: &mut Exposition) {
     let mut groups: Vec<(String, &GroupReport)> = Vec::new();
     for counter in counters {
-        let names = counter.stored.definition.label_names();
+        let names = label_names(&counter.stored.definition.by);
         for group in &counter.groups {
             let mut labels = label("counter", &counter.stored.name);
             for (name, value) in names.iter().zip(&group.values) {

@@ -4,22 +4,23 @@ use std::time::SystemTime;
 
 use axum::extract::{Path, RawQuery, Request};
 use axum::response::Response;
-use serde_json::{Value, json};
-use tidings_api_types::ErrorCode;
-use tidings_counters::{CounterDefinition, CounterError, CounterReport, StoredCounter};
+use tidings_api_types::counters::{Counter, CounterGroup, CounterList, CounterNumbers};
+use tidings_api_types::{Done, ErrorCode};
+use tidings_counters::{
+    CounterDefinition, CounterError, CounterReport, StoredCounter, label_names,
+};
 use tidings_event::Timestamp;
-use tidings_timeline::{CommandGroup, Outcome, Rejection};
+use tidings_timeline::CommandGroup;
 use tracing::info;
 
-use super::access::{is_readable, is_visible};
+use super::access::is_readable;
 use super::source::report;
 use crate::access::caller::Caller;
 use crate::app::ServerApp;
-use crate::backend::timeline::CommandResult;
 use crate::error::{ApiError, excerpt};
 use crate::handling::freshness::{read_latest_state, read_state};
-use crate::handling::propose::propose;
-use crate::handling::request_body::read_body;
+use crate::handling::propose::compare_and_set;
+use crate::handling::request_body::read_json;
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::json_response;
 
@@ -31,8 +32,8 @@ pub(crate) async fn list(
 ) -> Result<Response, ApiError> {
     read_state(&app, query.as_deref()).await?;
     let counters = visible_counters(&app, &caller).await?;
-    let counters: Value = counters.iter().map(|it| describe(it, &caller)).collect();
-    Ok(json_response(&json!({ "Counters": counters })))
+    let counters = counters.iter().map(|it| describe(it, &caller)).collect();
+    Ok(json_response(&CounterList { counters }))
 }
 
 /// `GET /v1/counters/{name}`.
@@ -54,19 +55,12 @@ pub(crate) async fn put(
     RawQuery(query): RawQuery,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let is_new_only = match QueryParameters::parse(query.as_deref()).first("new") {
-        None | Some("false") => false,
-        Some("" | "true") => true,
-        Some(_) => {
-            return Err(ApiError::new(
-                ErrorCode::NewInvalid,
-                "new is neither true nor false: true adds a counter, but does not replace another one",
-            ));
-        }
-    };
-    let body = read_body(&app, request.into_body(), app.config.publish.body_bytes).await?;
-    let definition: CounterDefinition =
-        serde_json::from_slice(&body).map_err(|error| invalid(error.to_string()))?;
+    let is_new_only = QueryParameters::parse(query.as_deref()).strict_flag(
+        "new",
+        ErrorCode::NewInvalid,
+        "adds a counter, but does not replace another one",
+    )?;
+    let definition: CounterDefinition = read_json(&app, request, ErrorCode::CounterInvalid).await?;
     let topics = definition.topics.iter().map(String::as_str);
     if caller
         .check_read(topics, Some(&definition.namespace))
@@ -78,7 +72,7 @@ pub(crate) async fn put(
     }
     let view = read_latest_state(&app).await?;
     match StoredCounter::find(&view, &name) {
-        Some(before) if !is_visible(&caller, &before) => {
+        Some(before) if !caller.may_manage(before.creator.as_ref()) => {
             return Err(exists(format!(
                 "the name {name:?} is taken: choose another one"
             )));
@@ -120,27 +114,22 @@ pub(crate) async fn delete(
     Path(name): Path<String>,
 ) -> Result<Response, ApiError> {
     let view = read_latest_state(&app).await?;
-    let counter = StoredCounter::find(&view, &name).filter(|it| is_visible(&caller, it));
+    let counter =
+        StoredCounter::find(&view, &name).filter(|it| caller.may_manage(it.creator.as_ref()));
     let counter = counter.ok_or_else(|| no_counter(&name))?;
     change(&app, counter.commands_to_remove(&view)).await?;
     info!(counter = name, "removed a counter");
-    Ok(json_response(&json!({ "Done": true })))
+    Ok(json_response(&Done::default()))
 }
 
 /// Applies commands, of which the last changes the counter's record.
 async fn change(app: &ServerApp, group: CommandGroup) -> Result<(), ApiError> {
-    match propose(app, group).await?.pop() {
-        Some(CommandResult::Applied(Outcome::Done)) => Ok(()),
-        Some(CommandResult::Applied(Outcome::Rejected(rejection))) => match *rejection {
-            Rejection::CasMismatch { .. } => Err(ApiError::new(
-                ErrorCode::CounterChanging,
-                "another client has changed this counter at the same time: check it and try again",
-            )),
-            rejection => Err(rejection.into()),
-        },
-        other => Err(ApiError::internal(format!(
-            "unexpected result {other:?} of a change to a counter"
-        ))),
+    match compare_and_set(app, group, "a counter").await? {
+        true => Ok(()),
+        false => Err(ApiError::new(
+            ErrorCode::CounterChanging,
+            "another client has changed this counter at the same time: check it and try again",
+        )),
     }
 }
 
@@ -156,7 +145,7 @@ async fn visible_counters(
         ));
     }
     let mut counters = report.counters;
-    counters.retain(|counter| is_visible(caller, &counter.stored));
+    counters.retain(|counter| caller.may_manage(counter.stored.creator.as_ref()));
     Ok(counters)
 }
 
@@ -168,42 +157,45 @@ async fn respond_with_groups(
     let counters = visible_counters(app, caller).await?;
     let counter = counters.iter().find(|it| it.stored.name == name);
     let counter = counter.ok_or_else(|| no_counter(name))?;
-    let mut description = describe(counter, caller);
-    if is_readable(caller, counter) {
-        let groups = counter.groups.iter().map(|group| {
-            json!({ "Values": group.values, "Count": group.count, "LastEvent": group.last_event })
-        });
-        description["Groups"] = groups.collect();
-    }
-    Ok(json_response(&description))
+    let groups = counter.groups.iter().map(|group| CounterGroup {
+        values: group.values.clone(),
+        count: group.count,
+        last_event: group.last_event,
+    });
+    Ok(json_response(&Counter {
+        groups: is_readable(caller, counter).then(|| groups.collect()),
+        ..describe(counter, caller)
+    }))
 }
 
 /// The counter without its groups. It has numbers only if the caller may read its events.
-fn describe(counter: &CounterReport, caller: &Caller) -> Value {
-    let definition = &counter.stored.definition;
-    let mut description = json!(definition);
-    description["Name"] = counter.stored.name.as_str().into();
-    description["Labels"] = definition.label_names().into();
-    description["Owner"] = json!(counter.owner.describe());
+fn describe(counter: &CounterReport, caller: &Caller) -> Counter {
     let is_readable = is_readable(caller, counter);
-    if let Some(problem) = &counter.problem {
-        let warning =
-            format!("paused, because {problem}: add it again with a token that has access");
-        description["Warning"] = warning.into();
-    } else if is_readable && counter.is_full {
-        description["Warning"] =
+    let warning = match &counter.problem {
+        Some(problem) => Some(format!(
+            "paused, because {problem}: add it again with a token that has access"
+        )),
+        None if is_readable && counter.is_full => Some(String::from(
             "the counter has too many groups, so further ones are only in its total: \
-            group by fields with fewer values, or remove the counter and add it again"
-                .into();
+            group by fields with fewer values, or remove the counter and add it again",
+        )),
+        None => None,
+    };
+    Counter {
+        name: counter.stored.name.clone(),
+        definition: counter.stored.definition.clone(),
+        labels: label_names(&counter.stored.definition.by),
+        owner: counter.owner.describe(),
+        warning,
+        numbers: is_readable.then_some(CounterNumbers {
+            count: counter.count,
+            overflow: counter.overflow,
+            group_count: counter.groups.len() as u64,
+            last_event: counter.last_event,
+            searching: counter.is_searching,
+        }),
+        groups: None,
     }
-    if is_readable {
-        description["Count"] = counter.count.into();
-        description["Overflow"] = counter.overflow.into();
-        description["GroupCount"] = counter.groups.len().into();
-        description["LastEvent"] = json!(counter.last_event);
-        description["Searching"] = counter.is_searching.into();
-    }
-    description
 }
 
 fn invalid(message: String) -> ApiError {

@@ -7,9 +7,11 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::response::Response;
 use bytes::BytesMut;
-use serde_json::{Value, json};
+use serde_json::json;
 use sha2::{Digest, Sha256};
 use tidings_api_types::ErrorCode;
+use tidings_api_types::gluster::GlusterHealth;
+use tidings_api_types::pool::Peer;
 use tidings_gluster::GlusterEvent;
 
 use crate::access::caller::Caller;
@@ -31,37 +33,35 @@ const ID_HASH_BYTES: usize = 16;
 /// `GET /v1/peers`: the members of the pool, in the format of GlusterD2.
 pub(crate) async fn peers(State(app): State<Arc<App>>) -> Result<Response, ApiError> {
     let members = require_pool(&app)?.members().await;
-    let peers: Value = members.iter().map(peer).collect();
+    let peers: Vec<Peer> = members.into_iter().map(peer).collect();
     Ok(json_response(&peers))
 }
 
 /// `GET /v1/health/gluster`: the parts of the status that tell whether this agent stores GlusterFS events.
 ///
 /// It needs no token, because a relay with a token of its own neither knows the servers' token nor should receive it.
-pub(crate) async fn health(State(app): State<Arc<App>>) -> Response {
+pub(crate) async fn health(State(app): State<Arc<App>>) -> Result<Response, ApiError> {
     let mut sources = app.status_sources.iter();
-    let section = sources.find(|source| source.name() == "Gluster");
-    let section = section.map(|source| {
-        let section = source.status_section();
-        let fields = ["Udp", "Problem", "NotStored", "Restarts"];
-        Value::from_iter(fields.map(|name| (name, section[name].clone())))
-    });
-    json_response(&json!({
-        "Node": app.config.node_name,
-        "NotReady": app.backend.not_ready(),
-        "Gluster": section,
+    let source = sources.find(|source| source.name() == "Gluster");
+    let section = source.map(|source| serde_json::from_value(source.status_section()));
+    let gluster = section.transpose().map_err(|error| {
+        ApiError::internal(format!("invalid status of GlusterFS events: {error}"))
+    })?;
+    Ok(json_response(&GlusterHealth {
+        node: app.config.node_name.clone(),
+        not_ready: app.backend.not_ready(),
+        gluster,
     }))
 }
 
-// glusterd2: pkg/api/peer_resp.go
-fn peer(member: &PoolMember) -> Value {
-    json!({
-        "name": member.name,
-        "peer-addresses": [member.gossip],
-        "client-addresses": member.http.as_slice(),
-        "online": member.status == "alive",
-        "state": member.status,
-    })
+fn peer(member: PoolMember) -> Peer {
+    Peer {
+        name: member.name,
+        peer_addresses: vec![member.gossip.to_string()],
+        client_addresses: Vec::from_iter(member.http),
+        online: member.status == "alive",
+        state: member.status.to_owned(),
+    }
 }
 
 /// `POST /v1/listen`: receives a message that `glustereventsd` posts to webhooks.

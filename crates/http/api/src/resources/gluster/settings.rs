@@ -11,7 +11,7 @@ use tidings_access::{Level, Permission, Right};
 use tidings_api_types::ErrorCode;
 use tidings_event::{DEFAULT_NAMESPACE, NewEvent};
 use tidings_gluster::{Settings, SettingsChange};
-use tidings_timeline::{CommandGroup, Outcome, RecordChange, Rejection, StateView};
+use tidings_timeline::{CommandGroup, Outcome, RecordChange, StateView};
 use tracing::info;
 
 use crate::access::caller::Caller;
@@ -19,8 +19,8 @@ use crate::app::{App, ServerApp};
 use crate::backend::timeline::CommandResult;
 use crate::error::ApiError;
 use crate::handling::freshness::{read_latest_state, read_state};
-use crate::handling::propose::propose;
-use crate::handling::request_body::read_body;
+use crate::handling::propose::{compare_and_set, propose};
+use crate::handling::request_body::read_json;
 use crate::protocol::response::json_text_response;
 
 /// Name of the record that has the settings as JSON. Stored in the timeline, so it must not change.
@@ -67,10 +67,9 @@ pub(crate) async fn put(
     caller: Caller,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let body = read_body(&app, request.into_body(), app.config.publish.body_bytes).await?;
     let invalid = |message| ApiError::new(ErrorCode::GlusterSettingsInvalid, message);
     let change: SettingsChange =
-        serde_json::from_slice(&body).map_err(|error| invalid(error.to_string()))?;
+        read_json(&app, request, ErrorCode::GlusterSettingsInvalid).await?;
     for _ in 0..ATTEMPTS_MAX {
         let view = read_latest_state(&app).await?;
         let (version, before) = read_settings(&view)?;
@@ -117,16 +116,7 @@ async fn write(app: &App, version: u64, settings: &Settings) -> Result<bool, Api
                 format!("the settings have too many patterns: {error}"),
             )
         })?;
-    match propose(app, group).await?.pop() {
-        Some(CommandResult::Applied(Outcome::Done)) => Ok(true),
-        Some(CommandResult::Applied(Outcome::Rejected(rejection))) => match *rejection {
-            Rejection::CasMismatch { .. } => Ok(false),
-            rejection => Err(rejection.into()),
-        },
-        other => Err(ApiError::internal(format!(
-            "unexpected result {other:?} of a change to the GlusterFS settings"
-        ))),
-    }
+    compare_and_set(app, group, "the GlusterFS settings").await
 }
 
 /// Publishes which GlusterFS events the timeline lacks from now on, or receives again.

@@ -30,8 +30,8 @@ use crate::backend::timeline::CommandResult;
 use crate::error::ApiError;
 use crate::handling::freshness::{read_latest_state, read_state};
 use crate::handling::item_list::ItemList;
-use crate::handling::propose::propose;
-use crate::handling::request_body::read_body;
+use crate::handling::propose::{propose, rejection_of};
+use crate::handling::request_body::{read_body, read_json};
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::json_response;
 
@@ -84,19 +84,12 @@ pub(crate) async fn put(
     request: Request,
 ) -> Result<Response, ApiError> {
     let query = QueryParameters::parse(query.as_deref());
-    let mut new_only = match query.first("new") {
-        None | Some("false") => false,
-        Some("" | "true") => true,
-        Some(_) => {
-            return Err(ApiError::new(
-                ErrorCode::NewInvalid,
-                "new is neither true nor false: true adds a webhook, but does not change an existing one",
-            ));
-        }
-    };
-    let body = read_body(&app, request.into_body(), app.config.publish.body_bytes).await?;
-    let change: WebhookChange = serde_json::from_slice(&body)
-        .map_err(|error| ApiError::new(ErrorCode::WebhookInvalid, error.to_string()))?;
+    let mut new_only = query.strict_flag(
+        "new",
+        ErrorCode::NewInvalid,
+        "adds a webhook, but does not change an existing one",
+    )?;
+    let change: WebhookChange = read_json(&app, request, ErrorCode::WebhookInvalid).await?;
     for _ in 0..ATTEMPTS_MAX {
         let view = read_latest_state(&app).await?;
         let before = existing(&view, &caller, &name)?;
@@ -225,16 +218,11 @@ pub(crate) async fn attempts(
 ) -> Result<Response, ApiError> {
     let view = read_state(&app, query.as_deref()).await?;
     let query = QueryParameters::parse(query.as_deref());
-    let only_failed = match query.first("failed") {
-        None | Some("false") => false,
-        Some("" | "true") => true,
-        Some(_) => {
-            return Err(ApiError::new(
-                ErrorCode::FailedInvalid,
-                "failed is neither true nor false: true lists only the attempts that failed",
-            ));
-        }
-    };
+    let only_failed = query.strict_flag(
+        "failed",
+        ErrorCode::FailedInvalid,
+        "lists only the attempts that failed",
+    )?;
     let log = find(&view, &caller, name)?.attempts(&view);
     let attempts = log.newest_first().into_iter();
     let attempts = attempts.filter(|attempt| !only_failed || attempt.error.is_some());
@@ -403,16 +391,11 @@ pub(crate) async fn test(
     request: Request,
 ) -> Result<Response, ApiError> {
     let query = QueryParameters::parse(query.as_deref());
-    let everywhere = match query.first("everywhere") {
-        None | Some("false") => false,
-        Some("" | "true") => true,
-        Some(_) => {
-            return Err(ApiError::new(
-                ErrorCode::EverywhereInvalid,
-                "everywhere is neither true nor false: true tests the webhook from all servers",
-            ));
-        }
-    };
+    let everywhere = query.strict_flag(
+        "everywhere",
+        ErrorCode::EverywhereInvalid,
+        "tests the webhook from all servers",
+    )?;
     let body = read_body(&app, request.into_body(), app.config.publish.body_bytes).await?;
     let view = read_state(&app, None).await?;
     let webhook = webhook_to_test(&view, &caller, name, &body)?;
@@ -519,15 +502,11 @@ async fn run_test(
     Ok(results)
 }
 
-/// Whether the caller may see and change the webhook: teams that share a server do not see each other's. Callers with
-/// the right to read access rules see all.
-fn is_visible(caller: &Caller, webhook: &Webhook) -> bool {
-    caller.has_right(Right::Access, Level::Read) || caller.is_in_team_of(webhook.creator.as_ref())
-}
-
 /// The first webhook that the caller may see, from this name on.
 fn first_visible(view: &StateView, caller: &Caller, first: &str) -> Option<RegisteredWebhook> {
-    let found = RegisteredWebhook::first_where(view, first, |webhook| is_visible(caller, webhook))?;
+    let found = RegisteredWebhook::first_where(view, first, |webhook| {
+        caller.may_manage(webhook.creator.as_ref())
+    })?;
     Some(shown_to(caller, found))
 }
 
@@ -540,7 +519,9 @@ fn shown_to(caller: &Caller, webhook: RegisteredWebhook) -> RegisteredWebhook {
 }
 
 fn find(view: &StateView, caller: &Caller, name: String) -> Result<RegisteredWebhook, ApiError> {
-    let found = RegisteredWebhook::find_where(view, &name, |webhook| is_visible(caller, webhook));
+    let found = RegisteredWebhook::find_where(view, &name, |webhook| {
+        caller.may_manage(webhook.creator.as_ref())
+    });
     let found = found.ok_or(RegisterError::Unknown { name })?;
     Ok(shown_to(caller, found))
 }
@@ -551,7 +532,9 @@ fn existing(
     caller: &Caller,
     name: &str,
 ) -> Result<Option<RegisteredWebhook>, ApiError> {
-    let found = RegisteredWebhook::find_where(view, name, |webhook| is_visible(caller, webhook));
+    let found = RegisteredWebhook::find_where(view, name, |webhook| {
+        caller.may_manage(webhook.creator.as_ref())
+    });
     if found.is_none() && !name.contains("://") && RegisteredWebhook::find(view, name).is_some() {
         return Err(ApiError::new(
             ErrorCode::WebhookExists,
@@ -565,17 +548,10 @@ fn existing(
 fn all_done(results: &[CommandResult]) -> Result<bool, ApiError> {
     let mut all_done = true;
     for result in results {
-        match result {
-            CommandResult::Applied(Outcome::Done) => {}
-            CommandResult::Applied(Outcome::Rejected(rejection)) => match **rejection {
-                Rejection::CasMismatch { .. } | Rejection::NoEntry => all_done = false,
-                ref rejection => return Err(ApiError::from(rejection.clone())),
-            },
-            other => {
-                return Err(ApiError::internal(format!(
-                    "unexpected result {other:?} of a change to a webhook"
-                )));
-            }
+        match rejection_of(Some(result), "a webhook")? {
+            None => {}
+            Some(Rejection::CasMismatch { .. } | Rejection::NoEntry) => all_done = false,
+            Some(rejection) => return Err(rejection.into()),
         }
     }
     Ok(all_done)

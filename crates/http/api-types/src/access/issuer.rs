@@ -1,22 +1,21 @@
+//! An issuer as requests and the timeline's records have it. This is a stored format.
+
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use thiserror::Error;
-use tidings_timeline::StateView;
 
-use crate::claims::has_claim;
+use super::claims::has_claim;
 
-/// Prefix of the names of issuers' records. Stored in the timeline, so it must not change.
-pub const ISSUER_PREFIX: &str = "issuer/";
-/// Number of issuers.
-pub const ISSUERS_MAX: usize = 100;
 /// Grants of one issuer.
 const GRANTS_MAX: usize = 1_000;
 
 /// An issuer of JSON Web Tokens, such as a Nomad cluster or a CI system, whose tokens give access here.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "PascalCase", deny_unknown_fields, default)]
+#[cfg_attr(test, schemars(rename = "IssuerChange", extend("required" = ["Audience", "Grants"])))]
 pub struct Issuer {
     /// URL of its public keys (JWKS).
     #[serde(alias = "jwks_url", skip_serializing_if = "Option::is_none")]
@@ -24,7 +23,7 @@ pub struct Issuer {
     /// Its public keys (JWKS), if they are not read from a URL.
     #[serde(alias = "jwks", skip_serializing_if = "Option::is_none")]
     pub jwks: Option<Value>,
-    /// CA certificates in PEM format for `jwks_url`, instead of those of the system.
+    /// CA certificates in PEM format for the URL, instead of those of the system.
     #[serde(alias = "ca", skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
     /// The claim `iss` that tokens need.
@@ -40,11 +39,13 @@ pub struct Issuer {
 
 /// The policies of tokens with certain claims.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "PascalCase", deny_unknown_fields)]
 pub struct IssuerGrant {
     /// Claims that a token needs, each with an exact value or a prefix that ends in `*`. The name of a nested claim is
-    /// a path with dots, or a JSON Pointer.
-    #[serde(alias = "claims", deserialize_with = "crate::claims::deserialize")]
+    /// a path with dots, a JSON Pointer, or nested objects.
+    #[serde(alias = "claims", deserialize_with = "super::claims::deserialize")]
+    #[cfg_attr(test, schemars(with = "crate::openapi::Object"))]
     pub claims: BTreeMap<String, String>,
     /// The policies that it gets.
     #[serde(alias = "policies")]
@@ -85,11 +86,6 @@ pub enum IssuerError {
 }
 
 impl Issuer {
-    /// Finds an issuer.
-    pub fn find(view: &StateView, name: &str) -> Option<Issuer> {
-        serde_json::from_slice(&view.record(&format!("{ISSUER_PREFIX}{name}"))?.value).ok()
-    }
-
     /// Checks what the types cannot express.
     ///
     /// # Errors

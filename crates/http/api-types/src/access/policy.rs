@@ -1,3 +1,5 @@
+//! A policy as requests and the timeline's records have it. This is a stored format.
+
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -11,7 +13,9 @@ const NAME_BYTES_MAX: usize = 1_024;
 
 /// A named set of permissions. JSON and TOML files may write the field names in lower case.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "PascalCase", deny_unknown_fields, default)]
+#[cfg_attr(test, schemars(rename = "PolicyChange"))]
 pub struct Policy {
     /// What the policy is for.
     #[serde(alias = "description", skip_serializing_if = "String::is_empty")]
@@ -26,15 +30,17 @@ pub struct Policy {
 
 /// Permissions for the events of a namespace, or for some of them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "PascalCase", deny_unknown_fields)]
+#[cfg_attr(test, schemars(rename = "PolicyRule"))]
 pub struct Rule {
-    /// A namespace, or its beginning and `*`. Only `*` and the empty text match events without a namespace.
+    /// A namespace, or a prefix that ends in `*`. Only `*` and the empty text match events without a namespace.
     #[serde(alias = "namespace")]
     pub namespace: String,
-    /// A topic, or its beginning and `*`.
+    /// A topic, or a prefix that ends in `*`.
     #[serde(alias = "topic", default = "any")]
     pub topic: String,
-    /// How the key begins.
+    /// The prefix of the keys.
     #[serde(alias = "key_prefix", default)]
     pub key_prefix: String,
     /// What the rule permits.
@@ -48,6 +54,7 @@ fn any() -> String {
 
 /// What a rule permits or denies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Permission {
     /// Read events and entries of the state.
@@ -62,6 +69,7 @@ pub enum Permission {
 
 /// What a caller may read or change besides events and the state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "PascalCase", deny_unknown_fields, default)]
 pub struct Rights {
     /// Webhooks, their deliveries and dead letters, and counters.
@@ -81,8 +89,9 @@ pub struct Rights {
     pub access: Level,
 }
 
-/// How far a right goes. Each level includes the previous ones.
+/// The level of a right. Each level includes the previous ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Level {
     /// No access.
@@ -245,7 +254,7 @@ impl Rights {
         }
     }
 
-    /// How far a right goes.
+    /// The level of a right.
     pub fn level(&self, right: Right) -> Level {
         match right {
             Right::Webhooks => self.webhooks,
@@ -257,7 +266,7 @@ impl Rights {
     }
 
     /// Adds the rights of another policy.
-    pub(crate) fn add(&mut self, other: Rights) {
+    pub fn add(&mut self, other: Rights) {
         for (level, other) in [
             (&mut self.webhooks, other.webhooks),
             (&mut self.catalog, other.catalog),

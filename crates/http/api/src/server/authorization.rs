@@ -1,0 +1,255 @@
+//! Finds out who sends a request, and whether the caller may do the route's action.
+
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use axum::body::Body;
+use bytes::Bytes;
+use http::StatusCode;
+use http::request::Parts;
+use tidings_access::{Grants, Level, Right, Token};
+use tidings_api_types::ErrorCode;
+
+use crate::access::app_token::{AppRejection, AppToken};
+use crate::access::application::check_token;
+use crate::access::authorizer::{Action, Denied, Requirement, presented_token};
+use crate::access::caller::{Caller, Identity};
+use crate::access::denial_check::{check_has_state, depends_on_state};
+use crate::access::jwt_callers::explain_refusal;
+use crate::app::App;
+use crate::backend::Backend;
+use crate::error::ApiError;
+use crate::handling::request_body::read_body;
+
+/// Authorizes the requests of one server.
+#[derive(Clone)]
+pub(super) struct Authorization {
+    app: Arc<App>,
+    /// The caller with the agents' own token, and every caller of a server that requires none.
+    unlimited: Arc<Identity>,
+}
+
+impl Authorization {
+    pub(super) fn new(app: &Arc<App>) -> Authorization {
+        Authorization {
+            app: Arc::clone(app),
+            unlimited: Arc::new(Identity::unlimited()),
+        }
+    }
+
+    /// Authorizes a request. A server denies it only if its tokens and policies are current.
+    pub(super) async fn authorize_or_confirm_denial(
+        &self,
+        action: Option<Action>,
+        parts: &Parts,
+        body: &mut Body,
+    ) -> Result<Caller, Denial> {
+        let timeline = match &self.app.backend {
+            Backend::Server(timeline) if self.app.authorizer.requires_token() => Some(&**timeline),
+            _ => None,
+        };
+        let presented = presented_token(&parts.headers);
+        let mut checked = timeline
+            .filter(|_| presented.is_some_and(depends_on_state))
+            .map(|timeline| (timeline, timeline.state().records_version()));
+        loop {
+            let denial = match self.authorize(action, parts, body).await {
+                Err(denial) if denial.error.status == StatusCode::FORBIDDEN => denial,
+                decided => return decided,
+            };
+            if let (Some(timeline), None) = (timeline, presented) {
+                check_has_state(timeline)?;
+            }
+            let Some((timeline, version)) = checked.take() else {
+                return Err(denial);
+            };
+            if !self.app.denial_check.is_outdated(timeline, version).await? {
+                return Err(denial);
+            }
+        }
+    }
+
+    /// Finds out who sends the request, and whether it may do the action.
+    async fn authorize(
+        &self,
+        action: Option<Action>,
+        parts: &Parts,
+        body: &mut Body,
+    ) -> Result<Caller, Denial> {
+        let identity = match self.app.authorizer.authorize(action, parts) {
+            Ok(()) => match self.identify_at_unguarded_relay(action, parts).await? {
+                Some(identity) => identity,
+                None => return Ok(Caller::new(Arc::clone(&self.unlimited), false)),
+            },
+            Err(Denied::NoToken) => self.anonymous().ok_or(Denied::NoToken)?,
+            Err(Denied::WrongToken) => {
+                let presented = presented_token(&parts.headers).ok_or(Denied::NoToken)?;
+                if let Some(token) = AppToken::parse(presented) {
+                    return self
+                        .authorize_application(action, &token, parts, body)
+                        .await;
+                }
+                self.identify(presented).await?
+            }
+            Err(denied) => return Err(denied.into()),
+        };
+        if identity.grants.has_right(Right::Agents, Level::Write)
+            && self.app.authorizer.has_own_client_token(&parts.headers)
+        {
+            return Ok(Caller::new(Arc::clone(&self.unlimited), false));
+        }
+        let requirement = action.ok_or(Denied::Undeclared)?.requirement();
+        match is_met(requirement, &identity.grants) {
+            true => Ok(Caller::new(
+                identity,
+                matches!(requirement, Requirement::Events(_)),
+            )),
+            false => Err(Denial {
+                error: missing_permission(requirement),
+                accessor: identity.accessor.clone(),
+            }),
+        }
+    }
+
+    /// Finds the owner of a bearer token.
+    async fn identify(&self, presented: &[u8]) -> Result<Arc<Identity>, ApiError> {
+        match &self.app.backend {
+            Backend::Server(timeline) => self.app.identify(&**timeline, presented).await,
+            Backend::Relay(upstream) => {
+                let found = self.app.relay_callers.find(upstream, presented).await;
+                found.map_err(|error| explain_refusal(error, presented, SystemTime::now().into()))
+            }
+        }
+    }
+
+    /// Finds the owner of a stored token at a relay that requires none, so that the token has the same effect as at a
+    /// server. `None` if the request has no such token, or no server can check it: the client could have left it out.
+    async fn identify_at_unguarded_relay(
+        &self,
+        action: Option<Action>,
+        parts: &Parts,
+    ) -> Result<Option<Arc<Identity>>, ApiError> {
+        let applies = matches!(self.app.backend, Backend::Relay(_))
+            && !self.app.authorizer.requires_token()
+            && !matches!(action, Some(Action::ReadHealth | Action::ReadPage));
+        let presented = presented_token(&parts.headers);
+        let Some(presented) = presented.filter(|it| applies && Token::accessor_of(it).is_some())
+        else {
+            return Ok(None);
+        };
+        match self.identify(presented).await {
+            Err(error) if error.status == StatusCode::FORBIDDEN => Err(error),
+            found => Ok(found.ok()),
+        }
+    }
+
+    /// The sender of requests without a token; `None` if they are not permitted. A relay permits none.
+    fn anonymous(&self) -> Option<Arc<Identity>> {
+        match &self.app.backend {
+            Backend::Server(timeline) => self.app.callers.anonymous(&timeline.state()),
+            Backend::Relay(_) => None,
+        }
+    }
+
+    /// Authorizes a request that an application has signed.
+    async fn authorize_application(
+        &self,
+        action: Option<Action>,
+        token: &AppToken<'_>,
+        parts: &Parts,
+        body: &mut Body,
+    ) -> Result<Caller, Denial> {
+        let presented = presented_token(&parts.headers).ok_or(Denied::NoToken)?;
+        let identity = identify_application(&self.app, token, presented).await?;
+        let requirement = action.ok_or(Denied::Undeclared)?.requirement();
+        if !is_met(requirement, &identity.grants) {
+            return Err(Denial {
+                error: Denied::Application(AppRejection::Role).into(),
+                accessor: identity.accessor.clone(),
+            });
+        }
+        verify_request(&self.app, token, parts, body).await?;
+        Ok(Caller::new(
+            identity,
+            matches!(requirement, Requirement::Events(_)),
+        ))
+    }
+}
+
+/// Why a request is denied, and to whom.
+pub(super) struct Denial {
+    pub(super) error: ApiError,
+    /// Accessor ID of the token; empty if it is unknown.
+    pub(super) accessor: String,
+}
+
+impl<E: Into<ApiError>> From<E> for Denial {
+    fn from(error: E) -> Denial {
+        Denial {
+            error: error.into(),
+            accessor: String::new(),
+        }
+    }
+}
+
+/// The error for a valid token that lacks a permission.
+fn missing_permission(requirement: Requirement) -> ApiError {
+    let missing = match requirement {
+        Requirement::Nothing => return ApiError::permission_denied(),
+        Requirement::Events(permission) => format!("the permission {permission:?}"),
+        Requirement::Right(right, level) => format!("the right {right:?} = {level:?}"),
+    };
+    let message = format!(
+        "Permission denied: the policies of this token lack {}",
+        missing.to_lowercase()
+    );
+    ApiError::new(ErrorCode::PermissionDenied, message)
+}
+
+/// Whether these permissions are enough for the action; for events, whether they permit it for some.
+fn is_met(requirement: Requirement, grants: &Grants) -> bool {
+    match requirement {
+        Requirement::Nothing => true,
+        Requirement::Events(permission) => grants.permits_some(permission),
+        Requirement::Right(right, level) => grants.has_right(right, level),
+    }
+}
+
+/// Finds the application that has signed a token.
+///
+/// # Errors
+/// No application has signed it, or it is not valid now.
+async fn identify_application(
+    app: &App,
+    token: &AppToken<'_>,
+    presented: &[u8],
+) -> Result<Arc<Identity>, ApiError> {
+    let timeline = match &app.backend {
+        Backend::Server(timeline) => timeline,
+        Backend::Relay(upstream) => {
+            let applications = &app.relay_applications;
+            return applications.identify(upstream, token, presented).await;
+        }
+    };
+    let view = timeline.state();
+    let identity = app.callers.of_application(&view, token.application());
+    match (check_token(&view, token), identity) {
+        (Ok(_), Some(identity)) => Ok(identity),
+        (Err(Some(rejection)), _) => Err(Denied::Application(rejection).into()),
+        _ => Err(Denied::WrongToken.into()),
+    }
+}
+
+/// Checks that a token was signed for this request. The signature covers the body, so this reads the whole body.
+async fn verify_request(
+    app: &App,
+    token: &AppToken<'_>,
+    parts: &Parts,
+    body: &mut Body,
+) -> Result<(), ApiError> {
+    let whole = std::mem::take(body);
+    let whole = read_body(app, whole, app.config.publish.body_bytes).await?;
+    *body = Body::from(Bytes::copy_from_slice(&whole));
+    let verified = token.verify_request(parts, &whole);
+    verified.map_err(|rejection| Denied::Application(rejection).into())
+}
