@@ -37,7 +37,7 @@ pub struct GlusterSettings {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "PascalCase", default, deny_unknown_fields)]
 pub struct GlusterSettingsChange {
-    /// How much of each event is logged.
+    /// How much of each event is logged: its name and key at INFO, and all of it at DEBUG.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(extend("enum" = ["DEBUG", "INFO", "WARNING", "ERROR", "CRITICAL", null])))]
     pub log_level: Option<String>,
@@ -56,7 +56,7 @@ pub struct GlusterSettingsChange {
     /// Tags of at most 64 characters for each pattern; an empty list removes them.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub tag: BTreeMap<String, Vec<String>>,
-    /// Whether all agents ignore the events of GlusterFS daemons.
+    /// Whether all agents close their sockets for GlusterFS events.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stopped: Option<bool>,
     /// true: all agents reopen their sockets for GlusterFS events.
@@ -123,7 +123,7 @@ pub(crate) fn describe(api: &mut crate::openapi::Api) {
     }
 
     api.post("/v1/listen", "listen", "Receive an event that glustereventsd posts to a webhook.")
-        .description("Several servers of GlusterFS may post the same event, also repeatedly: equal messages become one event. A request without a body is a test and publishes nothing.")
+        .description("Several servers of GlusterFS may post the same event, also repeatedly: equal messages become one event. So do two occurrences that one server reports within the same second, because nothing in the messages distinguishes them. The event's Node is the UUID of the server that sent the message. Success is always 200, because glustereventsd treats other statuses as a failure. A request without a body is a test and publishes nothing.")
         .local()
         .body::<GlusterMessage>()
         .optional_body()
@@ -135,10 +135,11 @@ pub(crate) fn describe(api: &mut crate::openapi::Api) {
         "glusterSettings",
         "Get the settings of all agents for GlusterFS events.",
     )
+    .description("Needs the right servers, or a relay's agents = write. The header X-Tidings-Gluster-Denied tells a relay that its token may not publish these events.")
     .fresh()
     .returns::<GlusterSettings>();
     api.put("/v1/gluster/settings", "putGlusterSettings", "Change which GlusterFS events agents publish, and how they log them.")
-        .description("Fields that the request leaves out keep their value. For each pattern in Disable and Enable, the timeline gets an event with the topic Gluster, the type EventsDisabled or EventsEnabled, and the pattern as key.")
+        .description("Fields that the request leaves out keep their value. For each pattern in Disable and Enable, the timeline gets an event with the topic Gluster, the type EventsDisabled or EventsEnabled, and the pattern as key. Stopped and Restart add the events EventsStopped, EventsStarted and EventsRestarted. An agent that reaches a limit publishes FloodBegan. Once it has dropped nothing for the limit's period, it publishes FloodEnded, with Limit, HeldBack, From and To.")
         .body::<GlusterSettingsChange>()
         .returns::<GlusterSettings>()
         .error(400, "A setting is invalid; the error's Message says why.")
@@ -149,6 +150,7 @@ pub(crate) fn describe(api: &mut crate::openapi::Api) {
         "glusterHealth",
         "Check whether the agent receives and stores GlusterFS events. Requires no token.",
     )
+    .description("The status is 200 also if it does not.")
     .local()
     .without_token()
     .returns::<GlusterHealth>();

@@ -57,7 +57,7 @@ pub struct UserEvent {
 pub(crate) fn describe(api: &mut crate::openapi::Api) {
     const NO_POOL: &str = "The agent does not belong to a pool.";
     api.put("/v1/event/fire/{name}", "fireEvent", "Send a user event to all members of the pool.")
-        .description("Compatible with Consul's endpoint of the same path. The body is the payload. Works without a leader or quorum. The timeline records the event once, with the ID of the response as its Id. Consul's parameters node, service, tag and dc are not supported: the event always reaches every member.")
+        .description("Compatible with Consul's endpoint of the same path. The body is the payload. Name and payload together can have serf.user_event_size_limit bytes. In a pool of several members that are all tidings agents, the payload can have 1 MiB. Works without a leader or quorum. The timeline records the event once, with the ID of the response as its Id. Consul's parameters node, service, tag and dc are not supported: the event always reaches every member.")
         .local()
         .path("name", "The event's name.")
         .body_as::<crate::openapi::Binary>("application/octet-stream")
