@@ -58,8 +58,7 @@ pub use sinks::allowed_paths::AllowedPaths;
 pub use sinks::delivery_policy::DeliveryPolicy;
 pub use tidings_api_types::deliveries::BreakerState;
 pub use tidings_api_types::webhooks::{
-    BATCH_MAX, Disabled, Failing, Format, GIVE_UP_TRIES, GIVE_UP_TRIES_MAX, KEEP_OLD_SECRET_S,
-    KEEP_OLD_SECRET_S_MAX, LANES_MAX, LastError, ReceiverResponse, Secret, StartPosition,
-    WebhookChange, WebhookState, WebhookTestResult,
+    Disabled, Failing, Format, LastError, ReceiverResponse, Secret, StartPosition, WebhookChange,
+    WebhookState, WebhookTestResult,
 };
 pub use webhook::{OldSecret, Pace, Tls, Webhook, WebhookError};

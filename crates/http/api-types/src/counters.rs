@@ -100,7 +100,7 @@ pub struct CounterNumbers {
     /// The number of groups.
     pub group_count: u64,
     /// Time of the last event, also from before the start.
-    #[cfg_attr(test, schemars(with = "Option<crate::openapi::DateTime>"))]
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::DateTime>", extend("x-sends-null" = true)))]
     pub last_event: Option<Timestamp>,
     /// Whether the server still searches the history for last events.
     pub searching: bool,

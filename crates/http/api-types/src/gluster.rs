@@ -20,9 +20,11 @@ pub struct GlusterSettings {
     pub disabled: Vec<String>,
     /// For each pattern, how many matching events each agent publishes per second, minute or hour, such as 10/m.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[cfg_attr(test, schemars(extend("additionalProperties" = { "type": "string", "pattern": "^[0-9]+/[smh]$" })))]
     pub limits: BTreeMap<String, String>,
     /// For each pattern, the tags that agents add to the FilterKeys of matching events.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[cfg_attr(test, schemars(extend("additionalProperties" = { "type": "array", "items": { "type": "string", "maxLength": 64 } })))]
     pub tags: BTreeMap<String, Vec<String>>,
     /// Whether all agents ignore the events of GlusterFS daemons. Absent if they do not.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -52,9 +54,11 @@ pub struct GlusterSettingsChange {
     pub enable: Vec<String>,
     /// A limit for each pattern, such as 5/s, 10/m or 100/h; null removes it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[cfg_attr(test, schemars(extend("additionalProperties" = { "type": ["string", "null"], "pattern": "^[0-9]+/[smh]$" })))]
     pub limit: BTreeMap<String, Option<String>>,
     /// Tags of at most 64 characters for each pattern; an empty list removes them.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[cfg_attr(test, schemars(extend("additionalProperties" = { "type": "array", "items": { "type": "string", "maxLength": 64 } })))]
     pub tag: BTreeMap<String, Vec<String>>,
     /// Whether all agents close their sockets for GlusterFS events.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -27,7 +27,7 @@ pub struct AgentStatus {
     /// Why the agent is not ready; null while it is.
     #[serde(default, deserialize_with = "present")]
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schemars(extend("type" = ["string", "null"])))]
+    #[cfg_attr(test, schemars(extend("x-sends-null" = true)))]
     pub not_ready: Option<Option<String>>,
     /// Time since the agent's start.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -46,12 +46,12 @@ pub struct AgentStatus {
     /// Of a server: the leader's name, if known.
     #[serde(default, deserialize_with = "present")]
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schemars(extend("type" = ["string", "null"])))]
+    #[cfg_attr(test, schemars(extend("x-sends-null" = true)))]
     pub leader: Option<Option<String>>,
     /// Of a server: time since its last contact with the leader.
     #[serde(default, deserialize_with = "present")]
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schemars(extend("type" = ["integer", "null"])))]
+    #[cfg_attr(test, schemars(extend("x-sends-null" = true)))]
     pub last_contact_ms: Option<Option<u64>>,
     /// Of a server: all servers. Needs the right `servers`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -230,8 +230,14 @@ mod schema {
         /// Certificates that this agent presents: `http` and `peers`.
         #[serde(skip_serializing_if = "Option::is_none")]
         certificates: Option<Vec<Certificate>>,
+        /// Of a relay: its spool.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        spool: Option<crate::openapi::Object>,
+        /// Of a relay: its connections to the servers.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        relay: Option<crate::openapi::Object>,
         #[serde(flatten)]
-        others: crate::openapi::Object,
+        others: std::collections::BTreeMap<String, crate::openapi::Object>,
     }
 
     #[derive(JsonSchema)]

@@ -33,7 +33,6 @@ mod handling;
 #[path = "../tests/api/memory_timeline.rs"]
 mod memory_timeline;
 mod metrics;
-mod openapi;
 mod protocol;
 mod resources;
 mod server;
@@ -56,7 +55,6 @@ pub use backend::upstream::{
 };
 pub use config::token::Token;
 pub use config::{ApiConfig, ClientShare, HttpConfig, PublishConfig, StateConfig, StreamConfig};
-pub use openapi::openapi;
 pub use protocol::cors::{Origin, OriginError};
 pub use protocol::trusted_proxies::TrustedProxies;
 pub use resources::counters::CounterTask;

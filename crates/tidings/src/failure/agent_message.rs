@@ -125,16 +125,14 @@ mod tests {
         }
     }
 
-    /// Finds the messages in the code of the agent, without its comments, tests and descriptions of routes.
+    /// Finds the messages in the code of the agent, without its comments and tests.
     #[test]
     fn every_route_in_a_message_has_a_command() {
         fn check(folder: &Path, found: &mut usize) {
             for entry in folder.read_dir().unwrap() {
                 let path = entry.unwrap().path();
                 if path.is_dir() {
-                    if !path.ends_with("openapi") {
-                        check(&path, found);
-                    }
+                    check(&path, found);
                     continue;
                 }
                 let code = std::fs::read_to_string(&path).unwrap();

@@ -22,6 +22,7 @@ pub struct Issuer {
     pub jwks_url: Option<String>,
     /// Its public keys (JWKS), if they are not read from a URL.
     #[serde(alias = "jwks", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::Object>"))]
     pub jwks: Option<Value>,
     /// CA certificates in PEM format for the URL, instead of those of the system.
     #[serde(alias = "ca", skip_serializing_if = "Option::is_none")]

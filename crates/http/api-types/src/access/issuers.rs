@@ -20,6 +20,7 @@ pub struct IssuerInfo {
     pub jwks_url: Option<String>,
     /// Its public keys, if they are not read from a URL.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::Object>"))]
     pub jwks: Option<Value>,
     /// CA certificates in PEM format for the URL.
     #[serde(skip_serializing_if = "Option::is_none")]

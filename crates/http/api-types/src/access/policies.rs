@@ -24,7 +24,7 @@ pub struct PolicyInfo {
     /// Permissions for events and for entries of the state.
     pub rules: Vec<RuleInfo>,
     /// The level of each right, such as Webhooks.
-    #[cfg_attr(test, schemars(with = "BTreeMap<String, Level>"))]
+    #[cfg_attr(test, schemars(with = "Rights"))]
     pub rights: BTreeMap<String, Extensible<Level>>,
     /// Why the policy has no effect yet.
     #[serde(skip_serializing_if = "Option::is_none")]

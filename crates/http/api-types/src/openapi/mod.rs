@@ -5,7 +5,6 @@ pub(crate) mod reference;
 mod schemas;
 mod shared;
 
-use schemars::JsonSchema;
 use serde_json::{Value, json};
 
 pub(crate) use operation::Operation;
@@ -34,11 +33,6 @@ impl Api {
 
     pub(crate) fn delete(&mut self, path: &str, id: &str, summary: &str) -> &mut Operation {
         self.add("delete", path, id, summary)
-    }
-
-    /// Adds a schema that no operation refers to.
-    pub(crate) fn schema<T: JsonSchema>(&mut self) {
-        self.schemas.of_response::<T>();
     }
 
     fn add(&mut self, method: &'static str, path: &str, id: &str, summary: &str) -> &mut Operation {

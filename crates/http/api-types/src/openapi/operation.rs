@@ -13,7 +13,6 @@ pub(crate) struct Operation {
     pub(super) method: &'static str,
     pub(super) path: String,
     pub(super) json: Value,
-    pub(super) is_local: bool,
     /// Status of the response that was added last.
     last_status: String,
     schemas: Schemas,
@@ -31,7 +30,6 @@ impl Operation {
             method,
             path: path.to_owned(),
             json: json!({ "operationId": id, "summary": summary }),
-            is_local: false,
             last_status: String::new(),
             schemas,
         }
@@ -44,7 +42,7 @@ impl Operation {
 
     /// A relay answers the request itself, instead of forwarding it to a server.
     pub(crate) fn local(&mut self) -> &mut Self {
-        self.is_local = true;
+        self.json["x-answered-by-relays"] = json!(true);
         self
     }
 
@@ -116,11 +114,6 @@ impl Operation {
 
     pub(crate) fn optional_body(&mut self) -> &mut Self {
         self.json["requestBody"]["required"] = json!(false);
-        self
-    }
-
-    pub(crate) fn body_example(&mut self, example: Value) -> &mut Self {
-        self.json["requestBody"]["content"][JSON]["example"] = example;
         self
     }
 

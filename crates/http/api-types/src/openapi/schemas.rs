@@ -73,7 +73,7 @@ fn schema_of<T: JsonSchema>(generator: &mut SchemaGenerator) -> Value {
     schema.to_value()
 }
 
-/// A response omits an optional field, and does not send `null` for it.
+/// A response omits an optional field, and does not send `null` for it, unless the field has the mark `x-sends-null`.
 fn forbid_omitted_nulls(schema: &mut Schema) {
     let required = schema
         .get("required")
@@ -90,6 +90,9 @@ fn forbid_omitted_nulls(schema: &mut Schema) {
         };
         if property.get("default").is_some_and(Value::is_null) {
             property.remove("default");
+        }
+        if property.remove("x-sends-null").is_some() {
+            continue;
         }
         for keyword in ["type", "enum", "anyOf"] {
             let Some(Value::Array(choices)) = property.get_mut(keyword) else {

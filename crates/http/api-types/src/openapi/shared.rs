@@ -107,7 +107,8 @@ impl Operation {
         }
         let has = |field| self.json.get(field).is_some();
         let (has_body, has_token) = (has("requestBody"), !has("security"));
-        let is_forwarded_change = !self.is_local && self.method != "get";
+        let is_forwarded = !has("x-answered-by-relays");
+        let is_forwarded_change = is_forwarded && self.method != "get";
         #[rustfmt::skip]
         let errors = [
             (has_body || has("parameters"), 400, "A parameter or the body is invalid."),
@@ -118,7 +119,7 @@ impl Operation {
             (has_body, 415, "The body is compressed, but not with gzip (content_encoding_unsupported)."),
             (true, 429, "The token or address sends more than http.requests_per_second_max or http.request_bytes_per_second_max allows (too_many_requests); see Retry-After."),
             (has_token, 502, "Only from a relay: no server could check the token (token_unchecked, application_unchecked)."),
-            (!self.is_local, 503, "There is no leader, the server is overloaded or stopping, or this relay reaches no server; see Retry-After."),
+            (is_forwarded, 503, "There is no leader, the server is overloaded or stopping, or this relay reaches no server; see Retry-After."),
             (has_token, 503, "The token cannot be checked at present, or its permissions changed during the request; see Retry-After."),
             (is_forwarded_change, 504, "Only from a relay: a server may have executed the request, but did not respond (outcome_unknown). Check before you send it again."),
             (is_forwarded_change, 507, "The disk is full; see Retry-After."),

@@ -6,10 +6,10 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
 use tidings_access::{Level, Right};
-use tidings_api_types::ErrorCode;
 use tidings_api_types::status::{
     AgentStatus, HttpStatus, Live, LogStatus, Ready, StorageStatus, TimelineStatus,
 };
+use tidings_api_types::{ErrorCode, OPENAPI_DOCUMENT};
 
 use crate::access::caller::Caller;
 use crate::app::App;
@@ -17,7 +17,6 @@ use crate::backend::Backend;
 use crate::backend::timeline::Timeline;
 use crate::backend::upstream::Upstream;
 use crate::error::ApiError;
-use crate::openapi::openapi;
 use crate::protocol::response::json_response;
 use crate::resources::servers;
 use crate::resources::webhooks;
@@ -163,8 +162,9 @@ pub(crate) async fn ready(State(app): State<Arc<App>>) -> Response {
 }
 
 /// `GET /v1/openapi.json`.
-pub(crate) async fn description(State(app): State<Arc<App>>) -> Response {
-    let mut description = openapi();
+pub(crate) async fn description(State(app): State<Arc<App>>) -> Result<Response, ApiError> {
+    let mut description: serde_json::Value = serde_json::from_str(OPENAPI_DOCUMENT)
+        .map_err(|error| ApiError::internal(format!("the OpenAPI document is invalid: {error}")))?;
     description["info"]["version"] = Value::from(app.config.version.as_str());
-    json_response(&description)
+    Ok(json_response(&description))
 }

@@ -196,33 +196,31 @@ async fn page(uri: Uri, headers: HeaderMap) -> Response {
 mod tests {
     use std::collections::BTreeSet;
 
-    use super::*;
-    use crate::openapi::openapi;
+    use serde_json::Value;
+    use tidings_api_types::OPENAPI_DOCUMENT;
 
+    use super::*;
+
+    /// Also compares which routes a relay answers itself, and which need no token.
     #[test]
     fn openapi_describes_exactly_the_existing_routes() {
-        let routed: BTreeSet<(String, String)> = table()
-            .iter()
-            .filter(|route| route.action != Action::ReadPage)
-            .map(|route| {
-                (
-                    route.path.replace("{*", "{"),
-                    route.method.as_str().to_ascii_lowercase(),
-                )
-            })
-            .collect();
-        let described: BTreeSet<(String, String)> = openapi()["paths"]
-            .as_object()
-            .unwrap()
-            .iter()
-            .flat_map(|(path, methods)| {
-                methods
-                    .as_object()
-                    .unwrap()
-                    .keys()
-                    .map(|method| (path.clone(), method.clone()))
-            })
-            .collect();
-        assert_eq!(routed, described);
+        let mut routed = BTreeSet::new();
+        for route in table().iter().filter(|it| it.action != Action::ReadPage) {
+            let path = route.path.replace("{*", "{");
+            let method = route.method.as_str().to_ascii_lowercase();
+            let is_open = route.action == Action::ReadHealth;
+            routed.insert((path, method, !route.needs_server, is_open));
+        }
+        let document: Value = serde_json::from_str(OPENAPI_DOCUMENT).unwrap();
+        let mut described = BTreeSet::new();
+        for (path, methods) in document["paths"].as_object().unwrap() {
+            for (method, operation) in methods.as_object().unwrap() {
+                let is_local = operation["x-answered-by-relays"] == true;
+                let is_open = operation["security"].is_array();
+                described.insert((path.clone(), method.clone(), is_local, is_open));
+            }
+        }
+        let differences: Vec<_> = routed.symmetric_difference(&described).collect();
+        assert!(differences.is_empty(), "{differences:#?}");
     }
 }

@@ -26,6 +26,10 @@ pub struct Answer<'a> {
 impl DescribedApi {
     pub fn new(mut description: Value) -> DescribedApi {
         forbid_other_properties(&mut description);
+        // Clients must accept unknown codes, but this version sends only those that it lists.
+        let codes = &mut description["components"]["schemas"]["ErrorCode"];
+        let known = codes["x-codes"].as_array().unwrap().iter();
+        codes["enum"] = known.map(|known| known["code"].clone()).collect();
         DescribedApi {
             description,
             validators: Mutex::default(),

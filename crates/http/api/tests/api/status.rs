@@ -1,3 +1,5 @@
+use crate::described_api::{Answer, DescribedApi};
+use crate::support::openapi;
 use serde_json::json;
 
 use crate::support::{Server, metric};
@@ -93,6 +95,37 @@ async fn metrics_are_in_prometheus_format() {
     families.sort_unstable();
     families.dedup();
     assert_eq!(families.len(), count, "each metric has one TYPE line");
+}
+
+/// Every response in these tests passes this check.
+#[test]
+fn check_of_responses_rejects_what_the_openapi_document_lacks() {
+    let api = DescribedApi::new(openapi());
+    let check = |status, body: &str| {
+        api.check(&Answer {
+            method: "DELETE",
+            target: "/v1/state/Job/web",
+            status,
+            content_type: Some("application/json"),
+            body: body.as_bytes(),
+        })
+    };
+    let error = |code| format!(r#"{{"Error":{{"Code":"{code}","Message":"m"}}}}"#);
+    assert_eq!(check(200, r#"{"Index":1}"#), Ok(()));
+    assert_eq!(check(404, &error("no_entry")), Ok(()));
+    for (status, body, fault) in [
+        (
+            200,
+            r#"{"Index":1,"Further":2}"#,
+            "'Further' was unexpected",
+        ),
+        (200, "{}", "is a required property"),
+        (404, &error("no_such_code"), "/Error/Code"),
+        (418, &error("no_entry"), "status 418 is not described"),
+    ] {
+        let found = check(status, body).unwrap_err();
+        assert!(found.contains(fault), "{found}");
+    }
 }
 
 #[tokio::test]

@@ -5,7 +5,8 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use serde_json::Value;
-use tidings_api::{ApiConfig, ApiServer, ApiShared, openapi};
+use tidings_api::{ApiConfig, ApiServer, ApiShared};
+use tidings_api_types::OPENAPI_DOCUMENT;
 use tidings_tls::ServerTls;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
@@ -20,6 +21,11 @@ use crate::memory_timeline::MemoryTimeline;
 pub const TIMEOUT: Duration = Duration::from_secs(10);
 
 static DESCRIBED_API: LazyLock<DescribedApi> = LazyLock::new(|| DescribedApi::new(openapi()));
+
+/// The committed OpenAPI document.
+pub fn openapi() -> serde_json::Value {
+    serde_json::from_str(OPENAPI_DOCUMENT).unwrap()
+}
 
 pub struct Server {
     pub addr: SocketAddr,
