@@ -33,12 +33,12 @@ counters core/counters SEARCH_EVENTS_MAX the newest {} matching events
 counters core/counters GROUP_SEARCH_EVENTS_MAX or {} with `--by`
 counters core/counters CURRENT_FOR from the leader for {} leaves
 delivery delivery WEBHOOKS_MAX There can be {} webhooks
-delivery http/api-types LANES_MAX each with {} lanes
-delivery http/api-types BATCH_MAX batches of {} events
+delivery core/api-types LANES_MAX each with {} lanes
+delivery core/api-types BATCH_MAX batches of {} events
 delivery delivery BATCH_WAIT_MS_MAX `--batch-wait` of {} and
 delivery delivery TIMEOUT_S_MAX `--timeout` of {}.
 delivery delivery OLD_SECRETS_MAX The last {} secrets
-delivery http/api-types KEEP_OLD_SECRET_S_MAX keep signing, for up to {}.
+delivery core/api-types KEEP_OLD_SECRET_S_MAX keep signing, for up to {}.
 delivery delivery EXCERPT_BYTES_MAX first {} bytes are logged
 delivery delivery LOG_BYTES_MAX {} for each webhook
 delivery delivery ALL_LOGS_BYTES_MAX {} for all
@@ -50,7 +50,7 @@ delivery delivery RETRY_MIN retried after {},
 delivery delivery RETRY_MAX doubling up to {},
 delivery delivery RETRY_AFTER_MAX `Retry-After` of up to {}.
 delivery delivery GIVE_UP_PROBES {} events in a row were given up
-delivery http/api-types GIVE_UP_TRIES such an event {} times
+delivery core/api-types GIVE_UP_TRIES such an event {} times
 delivery delivery AT_FAULT_EVENTS rejects {} events in a row
 delivery delivery FAILURES_MAX after {} requests without a response
 delivery delivery NOTICE_ATTEMPTS {} failed attempts in a row
