@@ -14,7 +14,7 @@ pub enum Role {
     Read,
     /// Publish events and change the state.
     Write,
-    /// Change servers, webhooks, event types and settings; save and restore snapshots.
+    /// Change servers, webhooks, event types and settings.
     Operate,
 }
 
