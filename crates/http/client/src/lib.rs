@@ -72,6 +72,8 @@ pub use streaming::described_event::DescribedEvent;
 pub use streaming::frame_line::FrameLine;
 pub use streaming::stream::{EventStream, StreamEvent};
 pub use streaming::stream_request::{From, StreamRequest};
+/// The requests and responses of the methods that return [`Received`].
+pub use tidings_api_types as api_types;
 pub use tidings_api_types::ErrorCode;
 pub use tidings_api_types::cluster::digests::{DamagedFrame, Digests};
 pub use tidings_api_types::cluster::history_chain::HistoryHead;

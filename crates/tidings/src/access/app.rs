@@ -108,7 +108,7 @@ pub async fn run(verb: AppVerb, client: Client) -> anyhow::Result<ExitCode> {
     match verb {
         AppVerb::Add(args) => add(args, &client).await?,
         AppVerb::Del(NameArgs { id, output }) => {
-            let removed = client.remove_application(&id).await;
+            let removed = client.delete_application(&id).await;
             let removed = removed.with_context(|| format!("cannot remove application {id}"))?;
             output::print_response(&removed, output, |_, _| {
                 format!("removed application {}\n", printable(&id))

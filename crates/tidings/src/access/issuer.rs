@@ -99,7 +99,7 @@ pub async fn run(verb: IssuerVerb, client: Client) -> anyhow::Result<ExitCode> {
             output::print_response(&issuers, output, |issuers, _| render(issuers))?;
         }
         IssuerVerb::Delete(NameArgs { name, output }) => {
-            let deleted = client.delete_issuer(&name).await;
+            let deleted = client.remove_issuer(&name).await;
             let deleted = deleted.with_context(|| format!("cannot delete the issuer {name}"))?;
             output::print_response(&deleted, output, |_, _| {
                 format!("deleted the issuer {}\n", printable(&name))

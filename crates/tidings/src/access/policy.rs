@@ -111,7 +111,7 @@ pub async fn run(verb: PolicyVerb, client: Client) -> anyhow::Result<ExitCode> {
             output::print_response(&policies, output, |policies, _| render_list(policies))?;
         }
         PolicyVerb::Delete(NameArgs { name, output }) => {
-            let deleted = client.delete_policy(&name).await;
+            let deleted = client.remove_policy(&name).await;
             let deleted = deleted.with_context(|| format!("cannot delete the policy {name}"))?;
             output::print_response(&deleted, output, |_, _| {
                 format!("deleted the policy {}\n", printable(&name))

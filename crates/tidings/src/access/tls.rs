@@ -10,7 +10,8 @@ use std::time::SystemTime;
 
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, Subcommand};
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::json;
 use tidings_tls::{Authority, CertificateInfo, NodeRole, Validity};
 
 use crate::terminal::output::{self, OutputArgs};
@@ -166,7 +167,7 @@ pub fn run(verb: TlsVerb) -> anyhow::Result<ExitCode> {
             print_created(args.create.output, &dir, &nodes, "")?;
         }
         TlsVerb::Show(args) => {
-            let all: anyhow::Result<Value> = args.files.iter().map(|file| show(file)).collect();
+            let all: anyhow::Result<Vec<_>> = args.files.iter().map(|file| show(file)).collect();
             output::print_response(&all?, args.output, |all, _| render(all))?;
         }
     }
@@ -353,34 +354,40 @@ fn settings(files: &NodeFiles<'_>) -> String {
     format!("\n  # {name}\n  [peers]\n  {peers}\n  [{section}]\n  {more}")
 }
 
-fn show(file: &Path) -> anyhow::Result<Value> {
+/// A certificate, as `tidings tls show` prints it.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct ShownCertificate {
+    days_left: u64,
+    file: String,
+    names: Vec<String>,
+    role: Option<&'static str>,
+}
+
+fn show(file: &Path) -> anyhow::Result<ShownCertificate> {
     let info = CertificateInfo::from_file(file)?;
     let role = info.role().map(|role| match role {
         NodeRole::Server => "server",
         NodeRole::Agent => "agent",
     });
     let left = info.time_left(SystemTime::now());
-    Ok(json!({
-        "File": file.to_string_lossy(),
-        "Role": role,
-        "Names": info.names,
-        "DaysLeft": left.as_secs() / 86_400,
-    }))
+    Ok(ShownCertificate {
+        days_left: left.as_secs() / 86_400,
+        file: file.to_string_lossy().into_owned(),
+        names: info.names,
+        role,
+    })
 }
 
-fn render(all: &Value) -> String {
+fn render(all: &[ShownCertificate]) -> String {
     let rows: Vec<Vec<String>> = all
-        .as_array()
-        .into_iter()
-        .flatten()
+        .iter()
         .map(|one| {
-            let names = one["Names"].as_array().into_iter().flatten();
-            let names: Vec<&str> = names.filter_map(Value::as_str).collect();
             vec![
-                printable(one["File"].as_str().unwrap_or_default()).into_owned(),
-                one["Role"].as_str().unwrap_or("-").to_owned(),
-                one["DaysLeft"].to_string(),
-                printable(&names.join(", ")).into_owned(),
+                printable(&one.file).into_owned(),
+                one.role.unwrap_or("-").to_owned(),
+                one.days_left.to_string(),
+                printable(&one.names.join(", ")).into_owned(),
             ]
         })
         .collect();
@@ -392,6 +399,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
     use clap::Parser as _;
+    use serde_json::Value;
 
     use super::*;
 
@@ -429,7 +437,7 @@ mod tests {
                 .mode();
             assert_eq!(mode & 0o777, 0o600, "{file}");
         }
-        let shown = show(&dir.join("s1/cert.pem")).unwrap();
+        let shown = json!(show(&dir.join("s1/cert.pem")).unwrap());
         assert_eq!(
             (&shown["Role"], &shown["DaysLeft"]),
             (&json!("server"), &json!(89))
@@ -446,7 +454,7 @@ mod tests {
             shown["Names"].as_array().unwrap()[..6],
             names.map(Value::from)
         );
-        assert_eq!(show(&dir.join("n1/cert.pem")).unwrap()["Role"], "agent");
+        assert_eq!(show(&dir.join("n1/cert.pem")).unwrap().role, Some("agent"));
 
         let before = std::fs::read(dir.join("s1/key.pem")).unwrap();
         for (line, reason) in [

@@ -100,7 +100,7 @@ pub async fn run(verb: TokenVerb, client: Client) -> anyhow::Result<ExitCode> {
             output::print_response(&token, output, |token, _| render(token))?;
         }
         TokenVerb::Revoke(RevokeArgs { accessor, output }) => {
-            let revoked = client.revoke_token(&accessor).await;
+            let revoked = client.delete_token(&accessor).await;
             let revoked = revoked.with_context(|| format!("cannot revoke token {accessor}"))?;
             output::print_response(&revoked, output, |_, _| {
                 format!("revoked token {}\n", printable(&accessor))

@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use futures_util::future::join_all;
-use serde_json::Value;
+use serde::Deserialize as _;
+use tidings_api_types::gluster::{GlusterHealth, GlusterListening};
+use tidings_api_types::status::AgentStatus;
 use tidings_api_types::webhooks::WebhookChange;
-use tidings_client::{Client, ClientError, Received, Server, Status};
+use tidings_client::{Client, ClientError, Received, Server};
 
 use crate::gluster::report::NodeStatus;
 
@@ -25,7 +27,7 @@ impl Node {
     /// All servers, sorted by name. The webhooks are stored on all of them. If the token may not list them, the agent
     /// behind `client` stands for them.
     pub async fn servers(client: &Client) -> anyhow::Result<Vec<Node>> {
-        let own_name = node_name(&client.status().await.context("cannot get the status")?);
+        let own_name = status(client).await.context("cannot get the status")?.node;
         let known = match client.servers().await {
             Err(error) if is_denied(&error) => {
                 note_missing_right("servers", "servers");
@@ -51,7 +53,7 @@ impl Node {
     /// All servers, the agent behind `client`, and the agents of its pool.
     pub async fn all(client: &Client) -> anyhow::Result<Vec<Node>> {
         let mut nodes = Node::servers(client).await?;
-        let name = node_name(&client.status().await.context("cannot get the status")?);
+        let name = status(client).await.context("cannot get the status")?.node;
         if nodes.iter().all(|node| node.name != name) {
             let client = Ok(client.clone());
             nodes.push(Node { name, client });
@@ -80,14 +82,14 @@ impl Node {
 
     /// Whether the node is ready and receives the events of GlusterFS's daemons, as `glustereventsd` does.
     pub async fn check_events(&self) -> NodeStatus {
-        let status = match self.request(health).await {
-            Ok((_, status)) => status,
+        let health = match self.request(health, |it| &it.node).await {
+            Ok((_, health)) => health,
             Err(row) => return row,
         };
-        let text = |pointer| Some(status.get(pointer)?.as_str()?.to_owned());
-        let problem = text("/NotReady")
-            .or_else(|| listening_problem(&status))
-            .or_else(|| text("/Gluster/NotStored"));
+        let problem = health.not_ready.or_else(|| match health.gluster {
+            Some(listening) => listening_problem(&listening).or(listening.not_stored),
+            None => Some("does not listen for GlusterFS's daemons, see --gluster-udp".to_owned()),
+        });
         NodeStatus::up(&self.name, problem)
     }
 
@@ -96,14 +98,12 @@ impl Node {
     pub async fn check_listening(&self, is_on: bool, restarts: u64) -> Option<NodeStatus> {
         let mut problem = None;
         for _ in 0..ATTEMPTS_MAX {
-            let status = match self.request(health).await {
-                Ok((_, status)) => status,
+            let listening = match self.request(health, |it| &it.node).await {
+                Ok((_, health)) => health.gluster?,
                 Err(row) => return Some(row),
             };
-            status.get("/Gluster/Udp")?;
-            let applied_restarts = status.get("/Gluster/Restarts").and_then(Value::as_u64);
-            let reason = listening_problem(&status);
-            if applied_restarts >= Some(restarts) && reason.is_none() == is_on {
+            let reason = listening_problem(&listening);
+            if listening.restarts >= Some(restarts) && reason.is_none() == is_on {
                 return Some(NodeStatus::up(&self.name, None));
             }
             problem = match is_on {
@@ -118,7 +118,7 @@ impl Node {
 
     /// Sends a test event from the node to a webhook, with its current settings or as changed by `change`.
     pub async fn check_webhook(&self, name: &str, change: Option<&WebhookChange>) -> NodeStatus {
-        let client = match self.request(Client::status).await {
+        let client = match self.request(status, |it| &it.node).await {
             Ok((client, _)) => client,
             Err(row) => return row,
         };
@@ -147,9 +147,9 @@ impl Node {
 
     /// The index of the last log entry that the node has applied, or else the node's result.
     async fn applied(&self) -> Result<u64, NodeStatus> {
-        let (client, status) = self.request(Client::status).await?;
-        if let Some(applied) = status.get("/Log/Applied").and_then(Value::as_u64) {
-            return Ok(applied);
+        let (client, status) = self.request(status, |it| &it.node).await?;
+        if let Some(log) = status.log {
+            return Ok(log.applied);
         }
         // The token may not see the log's progress. A server that is ready follows the leader.
         let problem = match client.health().await {
@@ -160,10 +160,11 @@ impl Node {
     }
 
     /// Requests a status from the node. The error is the node's result.
-    async fn request(
+    async fn request<T>(
         &self,
-        request: impl AsyncFn(&Client) -> Result<Status, ClientError>,
-    ) -> Result<(&Client, Status), NodeStatus> {
+        request: impl AsyncFn(&Client) -> Result<T, ClientError>,
+        node_name: fn(&T) -> &str,
+    ) -> Result<(&Client, T), NodeStatus> {
         let down = |reason| NodeStatus::down(&self.name, reason);
         let client = self
             .client
@@ -190,16 +191,31 @@ impl Node {
 }
 
 /// The parts of an agent's status that concern GlusterFS's events.
-pub async fn health(client: &Client) -> Result<Status, ClientError> {
+pub async fn health(client: &Client) -> Result<GlusterHealth, ClientError> {
     let Ok(anonymous) = client.without_token() else {
-        return client.gluster_health().await;
+        return client.get_gluster_health().await.map(Received::into_inner);
     };
-    match anonymous.gluster_health().await {
+    match anonymous.get_gluster_health().await {
         // Earlier versions have only the whole status.
         Err(error) if matches!(error.last_try(), ClientError::Refused { .. }) => {
-            client.status().await
+            status(client).await.map(health_in)
         }
-        health => health,
+        health => health.map(Received::into_inner),
+    }
+}
+
+async fn status(client: &Client) -> Result<AgentStatus, ClientError> {
+    client.get_status().await.map(Received::into_inner)
+}
+
+fn health_in(status: AgentStatus) -> GlusterHealth {
+    let section = status.sections.get("Gluster");
+    // A token without the right gets neither `NotReady` nor the section.
+    let hidden = || Some("cannot check it: the token lacks the right agents=read".to_owned());
+    GlusterHealth {
+        node: status.node,
+        not_ready: status.not_ready.unwrap_or_else(hidden),
+        gluster: section.and_then(|section| GlusterListening::deserialize(section).ok()),
     }
 }
 
@@ -218,25 +234,10 @@ pub async fn check_sync(nodes: &[Node]) -> Vec<NodeStatus> {
     join_all(nodes.iter().map(|node| node.check_applied(newest))).await
 }
 
-fn node_name(status: &Status) -> String {
-    let name = status.get("/Node").and_then(Value::as_str);
-    name.unwrap_or_default().to_owned()
-}
-
 /// Why an agent does not receive events of GlusterFS's daemons.
-fn listening_problem(status: &Status) -> Option<String> {
-    let listens = status.get("/Gluster/Udp").and_then(Value::as_array);
-    let problem = status.get("/Gluster/Problem").and_then(Value::as_str);
-    match (listens, problem) {
-        (Some(addresses), _) if !addresses.is_empty() => None,
-        (Some(_), Some(problem)) => Some(problem.to_owned()),
-        (Some(_), None) => Some("stopped; `start` makes all nodes listen again".to_owned()),
-        // An earlier version hides the section from a token without the right.
-        (None, _) if status.as_value().get("NotReady").is_none() => {
-            Some("cannot check it: the token lacks the right agents=read".to_owned())
-        }
-        (None, _) => Some("does not listen for GlusterFS's daemons, see --gluster-udp".to_owned()),
-    }
+fn listening_problem(listening: &GlusterListening) -> Option<String> {
+    let stopped = || "stopped; `start` makes all nodes listen again".to_owned();
+    (listening.udp.is_empty()).then(|| listening.problem.clone().unwrap_or_else(stopped))
 }
 
 fn client_for_server(client: &Client, server: &Server) -> Result<Client, String> {
@@ -249,4 +250,23 @@ fn client_for_server(client: &Client, server: &Server) -> Result<Client, String>
 fn client_for_address(client: &Client, address: &str) -> Result<Client, String> {
     let client = client.with_server(address);
     client.map_err(|error| error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn status_of_an_earlier_version_gives_the_health() {
+        let health = |status| health_in(serde_json::from_value(status).unwrap());
+        let full = health(
+            json!({ "NotReady": null, "Gluster": { "Udp": [], "Problem": "in use", "Received": 1 } }),
+        );
+        assert_eq!(full.not_ready, None);
+        assert_eq!(listening_problem(&full.gluster.unwrap()).unwrap(), "in use");
+        let brief = health(json!({ "Node": "n1", "Ready": true }));
+        assert!(brief.not_ready.unwrap().contains("agents=read"));
+    }
 }

@@ -108,11 +108,14 @@ pub async fn get(client: &Client, args: &GetArgs) -> Result<String, Failure> {
         return Err(Failure::InvalidConfig);
     }
     let settings = current(client).await?;
-    let status = health(client).await.context("cannot get the status")?;
+    let health = health(client).await.context("cannot get the status")?;
     let values = [
         (LOG_LEVEL, json!(settings.log_level)),
         // The port is a setting of each agent; this is the one of the agent behind `client`.
-        (PORT, json!(port(status.get("/Gluster/Udp/0")))),
+        (
+            PORT,
+            json!(health.gluster.and_then(|it| port(it.udp.first()?))),
+        ),
         (DISABLE_EVENTS_LOG, json!(settings.disable_events_log)),
     ];
     let values = values.into_iter();
@@ -297,9 +300,8 @@ fn parse(settings: Value) -> anyhow::Result<Settings> {
         .context("cannot parse the agent's settings; is it another version?")
 }
 
-/// The port of an address in JSON.
-fn port(address: Option<&Value>) -> Option<u16> {
-    let address = address?.as_str()?;
+/// The port of an address.
+fn port(address: &str) -> Option<u16> {
     address.rsplit_once(':')?.1.parse().ok()
 }
 

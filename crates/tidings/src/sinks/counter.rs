@@ -111,7 +111,7 @@ pub async fn run(verb: CounterVerb, client: Client) -> anyhow::Result<ExitCode> 
             output::print_response(&counters, output, |counters, _| render_list(counters))?;
         }
         CounterVerb::Rm(NameArgs { name, output }) => {
-            let removed = client.remove_counter(&name).await;
+            let removed = client.delete_counter(&name).await;
             let removed = removed.with_context(|| format!("cannot remove the counter {name}"))?;
             output::print_response(&removed, output, |_, _| {
                 format!("removed the counter {}\n", printable(&name))

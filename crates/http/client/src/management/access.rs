@@ -1,5 +1,6 @@
 use reqwest::Method;
 use serde_json::{Value, json};
+use tidings_api_types::Done;
 use tidings_api_types::access::issuers::{Issuer, IssuerInfo, IssuerList};
 use tidings_api_types::access::policies::{Policy, PolicyInfo, PolicyList};
 use tidings_api_types::access::tokens::{
@@ -72,9 +73,14 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the code `no_token`: it does not exist.
-    pub async fn revoke_token(&self, accessor: &str) -> Result<Value, ClientError> {
+    pub async fn delete_token(&self, accessor: &str) -> Result<Received<Done>, ClientError> {
         self.request_json(Method::DELETE, &["v1", "tokens", accessor], &[], None)
             .await
+    }
+
+    /// Like [`Client::delete_token`], with plain JSON.
+    pub async fn revoke_token(&self, accessor: &str) -> Result<Value, ClientError> {
+        Ok(self.delete_token(accessor).await?.into_json())
     }
 
     /// Lists the names and descriptions of all policies.
@@ -133,9 +139,14 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the code `no_policy`: it does not exist.
-    pub async fn delete_policy(&self, name: &str) -> Result<Value, ClientError> {
+    pub async fn remove_policy(&self, name: &str) -> Result<Received<Done>, ClientError> {
         self.request_json(Method::DELETE, &["v1", "policies", name], &[], None)
             .await
+    }
+
+    /// Like [`Client::remove_policy`], with plain JSON.
+    pub async fn delete_policy(&self, name: &str) -> Result<Value, ClientError> {
+        Ok(self.remove_policy(name).await?.into_json())
     }
 
     /// Lists the systems whose JSON Web Tokens give access.
@@ -180,8 +191,13 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the code `no_issuer`: it does not exist.
-    pub async fn delete_issuer(&self, name: &str) -> Result<Value, ClientError> {
+    pub async fn remove_issuer(&self, name: &str) -> Result<Received<Done>, ClientError> {
         self.request_json(Method::DELETE, &["v1", "issuers", name], &[], None)
             .await
+    }
+
+    /// Like [`Client::remove_issuer`], with plain JSON.
+    pub async fn delete_issuer(&self, name: &str) -> Result<Value, ClientError> {
+        Ok(self.remove_issuer(name).await?.into_json())
     }
 }

@@ -1,5 +1,6 @@
 use reqwest::Method;
 use serde_json::{Value, json};
+use tidings_api_types::Done;
 use tidings_api_types::access::applications::{
     ApplicationChange, ApplicationInfo, ApplicationList,
 };
@@ -47,8 +48,13 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the code `no_application`: it does not exist.
-    pub async fn remove_application(&self, id: &str) -> Result<Value, ClientError> {
+    pub async fn delete_application(&self, id: &str) -> Result<Received<Done>, ClientError> {
         self.request_json(Method::DELETE, &["v1", "apps", id], &[], None)
             .await
+    }
+
+    /// Like [`Client::delete_application`], with plain JSON.
+    pub async fn remove_application(&self, id: &str) -> Result<Value, ClientError> {
+        Ok(self.delete_application(id).await?.into_json())
     }
 }

@@ -1,5 +1,6 @@
 use reqwest::Method;
 use serde_json::{Value, json};
+use tidings_api_types::Done;
 use tidings_api_types::catalog::{RegisteredType, TypeList};
 
 use crate::error::ClientError;
@@ -58,8 +59,17 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the code `no_type`: it is not registered.
-    pub async fn remove_type(&self, topic: &str, event_type: &str) -> Result<Value, ClientError> {
+    pub async fn delete_type(
+        &self,
+        topic: &str,
+        event_type: &str,
+    ) -> Result<Received<Done>, ClientError> {
         let path = ["v1", "catalog", topic, event_type];
         self.request_json(Method::DELETE, &path, &[], None).await
+    }
+
+    /// Like [`Client::delete_type`], with plain JSON.
+    pub async fn remove_type(&self, topic: &str, event_type: &str) -> Result<Value, ClientError> {
+        Ok(self.delete_type(topic, event_type).await?.into_json())
     }
 }

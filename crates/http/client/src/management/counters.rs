@@ -1,5 +1,6 @@
 use reqwest::Method;
 use serde_json::{Value, json};
+use tidings_api_types::Done;
 use tidings_api_types::counters::{Counter, CounterDefinition, CounterList};
 
 use crate::error::ClientError;
@@ -75,8 +76,13 @@ impl Client {
     ///
     /// # Errors
     /// As [`Client::get_counter`].
-    pub async fn remove_counter(&self, name: &str) -> Result<Value, ClientError> {
+    pub async fn delete_counter(&self, name: &str) -> Result<Received<Done>, ClientError> {
         self.request_json(Method::DELETE, &["v1", "counters", name], &[], None)
             .await
+    }
+
+    /// Like [`Client::delete_counter`], with plain JSON.
+    pub async fn remove_counter(&self, name: &str) -> Result<Value, ClientError> {
+        Ok(self.delete_counter(name).await?.into_json())
     }
 }

@@ -1,6 +1,6 @@
 use reqwest::Method;
 use serde_json::{Value, json};
-use tidings_api_types::gluster::{GlusterSettings, GlusterSettingsChange};
+use tidings_api_types::gluster::{GlusterHealth, GlusterSettings, GlusterSettingsChange};
 use tidings_api_types::pool::Peer;
 
 use crate::cluster::status::Status;
@@ -49,10 +49,14 @@ impl Client {
     ///
     /// # Errors
     /// The agent does not respond, or is of a version without this route.
-    pub async fn gluster_health(&self) -> Result<Status, ClientError> {
+    pub async fn get_gluster_health(&self) -> Result<Received<GlusterHealth>, ClientError> {
         let path = ["v1", "health", "gluster"];
-        let health = self.request_json(Method::GET, &path, &[], None).await;
-        health.map(Status)
+        self.request_json(Method::GET, &path, &[], None).await
+    }
+
+    /// Like [`Client::get_gluster_health`], with plain JSON.
+    pub async fn gluster_health(&self) -> Result<Status, ClientError> {
+        Ok(Status(self.get_gluster_health().await?.into_json()))
     }
 
     /// Lists the members of the agent's pool, in the format of GlusterD2.

@@ -152,7 +152,7 @@ pub async fn register(args: RegisterArgs, client: &Client) -> anyhow::Result<Exi
 
 pub async fn remove(args: RemoveArgs, client: &Client) -> anyhow::Result<ExitCode> {
     let name = full_name(&args.topic, &args.event_type);
-    let removed = client.remove_type(&args.topic, &args.event_type).await;
+    let removed = client.delete_type(&args.topic, &args.event_type).await;
     let removed = removed.with_context(|| format!("cannot remove event type {name}"))?;
     output::print_response(&removed, args.output, |_, _| {
         format!("removed event type {name}\n")

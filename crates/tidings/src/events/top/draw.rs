@@ -133,7 +133,7 @@ fn tab_line(model: &Model) -> Line<'static> {
     let members = model.members.value.as_deref().map(|members| {
         let alive = members
             .iter()
-            .filter(|member| views::status(member) == "alive");
+            .filter(|member| views::Member::of(member).status == "alive");
         format!(" {}/{}", alive.count(), members.len())
     });
     let servers = model.servers.value.as_ref();

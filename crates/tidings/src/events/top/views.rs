@@ -1,11 +1,14 @@
 //! Draws the lower part of the screen: events, members, servers or deliveries.
 
+use std::collections::BTreeMap;
+
 use jiff::tz::TimeZone;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Style, Stylize as _};
 use ratatui::text::{Line, Span};
 use ratatui::widgets::{Block, Borders, Cell, Paragraph, Row, Table, TableState, Wrap};
+use serde::Deserialize;
 use serde_json::Value;
 use tidings_api_types::Extensible::Known;
 use tidings_api_types::deliveries::DeliveryStatus;
@@ -249,18 +252,26 @@ fn problem<T>(latest: &Latest<T>) -> Option<&str> {
     latest.problem.as_deref()
 }
 
-/// The status in the state entry of a member: `alive`, `left` or `failed`.
-pub fn status(member: &Entry) -> String {
-    let payload: Value = serde_json::from_str(member.payload.get()).unwrap_or_default();
-    text(&payload["Status"])
+/// The fields of a member's entry that the screen shows.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct Member {
+    /// `alive`, `left` or `failed`.
+    pub status: String,
+    addr: String,
+    tags: BTreeMap<String, String>,
+}
+
+impl Member {
+    pub fn of(entry: &Entry) -> Member {
+        serde_json::from_str(entry.payload.get()).unwrap_or_default()
+    }
 }
 
 fn member(member: &Entry) -> Row<'static> {
-    let payload: Value = serde_json::from_str(member.payload.get()).unwrap_or_default();
-    let status = text(&payload["Status"]);
-    let tags = payload["Tags"].as_object().into_iter().flatten();
-    let tags: Vec<String> = tags
-        .map(|(tag, value)| format!("{}={}", printable(tag), text(value)))
+    let Member { status, addr, tags } = Member::of(member);
+    let tags: Vec<String> = (tags.iter())
+        .map(|(tag, value)| format!("{}={}", printable(tag), printable(value)))
         .collect();
     let style = match status.as_str() {
         "alive" => Style::new().green(),
@@ -269,8 +280,8 @@ fn member(member: &Entry) -> Row<'static> {
     };
     Row::new([
         Cell::from(printable(&member.key).into_owned()).bold(),
-        Cell::from(status).style(style),
-        text(&payload["Addr"]).into(),
+        Cell::from(printable(&status).into_owned()).style(style),
+        printable(&addr).into_owned().into(),
         Cell::from(tags.join(" ")).style(FAINT),
     ])
 }
@@ -309,13 +320,4 @@ fn delivery(delivery: &DeliveryStatus) -> Row<'static> {
         format!("{}/s", format_number(delivery.rate.into())).into(),
         printable(error).into_owned().into(),
     ])
-}
-
-/// A JSON value as text, without quotes.
-fn text(value: &Value) -> String {
-    match value {
-        Value::Null => String::new(),
-        Value::String(text) => printable(text).into_owned(),
-        other => printable(&other.to_string()).into_owned(),
-    }
 }
