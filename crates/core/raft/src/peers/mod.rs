@@ -37,7 +37,7 @@ pub(crate) use membership::leader_tasks::LeaderTasks;
 pub(crate) use membership::leadership::Leadership;
 pub(crate) use membership::removal_detector::RemovalDetector;
 pub(crate) use service::PeerService;
-pub(crate) use snapshot_transfer::{PartialSnapshot, SegmentRecord, SnapshotReceiver};
+pub(crate) use snapshot_transfer::{SegmentRecord, SnapshotReceiver};
 pub(crate) use wire::message::{
     ChangeRequest, ChangeResponse, MemberListRequest, MemberListResponse, ReadIndexRequest,
     ReadIndexResponse, kind,

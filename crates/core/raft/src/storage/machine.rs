@@ -32,7 +32,7 @@ use tokio::{
     time::Instant,
 };
 
-use super::{log::Log, save_schedule::SaveSchedule};
+use super::{log::Log, partial_snapshot::PartialSnapshot, save_schedule::SaveSchedule};
 use crate::{
     data_dir::{rebuild, space::DiskSpace},
     engine::{
@@ -41,7 +41,6 @@ use crate::{
     },
     error::error_chain,
     fault::Fault,
-    peers::PartialSnapshot,
 };
 
 /// Space that a snapshot needs in addition to its state: the header, and file system overhead.

@@ -2,5 +2,6 @@
 
 pub(crate) mod log;
 pub(crate) mod machine;
+mod partial_snapshot;
 pub(crate) mod pinned;
 pub(crate) mod save_schedule;

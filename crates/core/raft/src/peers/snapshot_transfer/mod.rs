@@ -24,7 +24,7 @@ pub(crate) use message::{
     ChunkRequest, ChunkResponse, InstallRequest, InstallResponse, OfferRequest, OfferResponse,
     SegmentRecord,
 };
-pub(crate) use receive::{PartialSnapshot, PendingWrite, SnapshotReceiver};
+pub(crate) use receive::{PendingWrite, SnapshotReceiver};
 pub(crate) use send::send;
 
 /// Chunks sent without a response: enough to keep both the network and the disk busy.

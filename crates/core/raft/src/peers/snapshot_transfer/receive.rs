@@ -3,7 +3,7 @@ use std::sync::{Arc, atomic::Ordering};
 use bytes::Bytes;
 use openraft::{Raft, async_runtime::WatchReceiver};
 use parking_lot::Mutex;
-use tidings_store::{IncomingError, IncomingFile, IncomingSnapshot, SnapshotOffer, StoredState};
+use tidings_store::{IncomingError, IncomingFile, SnapshotOffer, StoredState};
 use tidings_timeline::{StateMachine, TimelineId};
 use tokio::{
     sync::{mpsc, oneshot},
@@ -401,35 +401,6 @@ impl SnapshotReceiver {
                 self.discard().await;
             }
         }
-    }
-}
-
-/// The received files, and the transfer that they belong to.
-pub(crate) struct PartialSnapshot {
-    transfer: u64,
-    pub incoming: IncomingSnapshot,
-}
-
-impl PartialSnapshot {
-    pub fn new(incoming: IncomingSnapshot) -> PartialSnapshot {
-        PartialSnapshot {
-            transfer: 0,
-            incoming,
-        }
-    }
-
-    fn begin(
-        &mut self,
-        transfer: u64,
-        offer: SnapshotOffer,
-    ) -> Result<Vec<tidings_store::MissingFile>, IncomingError> {
-        self.transfer = transfer;
-        self.incoming.begin(offer)
-    }
-
-    fn discard(&mut self) -> Result<(), tidings_store::StoreError> {
-        self.transfer = 0;
-        self.incoming.discard()
     }
 }
 
