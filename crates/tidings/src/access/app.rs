@@ -85,7 +85,7 @@ enum Role {
     Read,
     /// Also publish events and change the state
     Write,
-    /// Also manage servers, webhooks, settings and snapshots
+    /// Also manage servers, webhooks, event types and settings
     Operate,
 }
 
