@@ -57,8 +57,5 @@ pub use sinks::Sinks;
 pub use sinks::allowed_paths::AllowedPaths;
 pub use sinks::delivery_policy::DeliveryPolicy;
 pub use tidings_api_types::deliveries::BreakerState;
-pub use tidings_api_types::webhooks::{
-    Disabled, Failing, Format, LastError, ReceiverResponse, Secret, StartPosition, WebhookChange,
-    WebhookState, WebhookTestResult,
-};
+pub use tidings_api_types::webhooks::{WebhookChange, WebhookState};
 pub use webhook::{OldSecret, Pace, Tls, Webhook, WebhookError};
