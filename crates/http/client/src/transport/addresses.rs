@@ -17,6 +17,8 @@ use reqwest::Url;
 use tokio::time::Instant;
 
 use crate::backoff::Backoff;
+use crate::config::ClientConfig;
+use crate::error::ConfigError;
 
 /// Limit of configured and discovered addresses together. A cluster has five or seven servers, so a longer list is
 /// faulty.
@@ -186,6 +188,18 @@ impl Addresses {
             .unwrap_or(0);
         state.candidates = candidates;
     }
+}
+
+/// Parses the address of a server that the server at `responder` knows. Servers of earlier versions announce no scheme.
+/// If `responder` uses TLS, so do all others: without it, the client would send its token in plain text.
+pub(crate) fn discovered_url(address: &str, responder: &Url) -> Result<Url, ConfigError> {
+    let mut url = ClientConfig::parse_address(address)?;
+    if responder.scheme() == "https" && url.scheme() == "http" {
+        let port = url.port_or_known_default();
+        let is_changed = url.set_scheme("https").is_ok() && url.set_port(port).is_ok();
+        debug_assert!(is_changed, "both schemes have a host and a port");
+    }
+    Ok(url)
 }
 
 #[cfg(test)]

@@ -16,8 +16,7 @@ use tokio::time::Instant;
 use crate::config::ClientConfig;
 use crate::error::{ClientError, ConfigError, Tried};
 use crate::tls::TlsConfig;
-use crate::transport::addresses::{Address, Addresses};
-use crate::transport::discovery::discovered_url;
+use crate::transport::addresses::{Address, Addresses, discovered_url};
 use crate::transport::discovery_schedule::DiscoverySchedule;
 use crate::transport::http_clients::HttpClients;
 

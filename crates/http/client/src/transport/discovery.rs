@@ -6,9 +6,8 @@ use reqwest::{Method, Url};
 use tidings_api_types::cluster::servers::Addresses;
 use tokio::time::Instant;
 
-use crate::config::ClientConfig;
-use crate::error::{ClientError, ConfigError};
-use crate::transport::addresses::{ADDRESSES_MAX, is_local};
+use crate::error::ClientError;
+use crate::transport::addresses::{ADDRESSES_MAX, discovered_url, is_local};
 use crate::transport::client::{Client, ServerClient};
 
 /// Timeout of the background request.
@@ -62,18 +61,6 @@ fn usable_addresses(servers: &Addresses, responder: &Url, has_tls: bool) -> Vec<
         .filter(|url| is_local(responder) || !is_local(url))
         .take(ADDRESSES_MAX)
         .collect()
-}
-
-/// Parses the address of a server that the server at `responder` knows. Servers of earlier versions announce no scheme.
-/// If `responder` uses TLS, so do all others: without it, the client would send its token in plain text.
-pub(crate) fn discovered_url(address: &str, responder: &Url) -> Result<Url, ConfigError> {
-    let mut url = ClientConfig::parse_address(address)?;
-    if responder.scheme() == "https" && url.scheme() == "http" {
-        let port = url.port_or_known_default();
-        let is_changed = url.set_scheme("https").is_ok() && url.set_port(port).is_ok();
-        debug_assert!(is_changed, "both schemes have a host and a port");
-    }
-    Ok(url)
 }
 
 #[cfg(test)]
