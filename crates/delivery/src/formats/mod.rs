@@ -3,8 +3,8 @@
 //! To add a format:
 //!
 //! 1. Add a file here, with a type that implements [`Encoder`].
-//! 2. Add a variant to [`Format`].
-//! 3. Add the variant to [`Format::encoder`], and to [`Format::options`] if the format has options.
+//! 2. Add a variant to [`Format`], in `tidings-api-types`.
+//! 3. Add the variant to [`encoder()`], and to [`options()`] if the format has options.
 
 mod cloudevent;
 mod encoder;
