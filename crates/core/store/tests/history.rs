@@ -8,6 +8,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use proptest::prelude::*;
+use proptest::{collection, sample};
 use support::Frames;
 use tidings_event::{DigestFilter, Filter, FrameView, Index, NamespaceSet, TopicSet};
 use tidings_store::{History, HistoryConfig, StoreError, VerifyOnStart};
@@ -93,6 +95,72 @@ fn listed_frames_are_read_in_both_directions_up_to_the_end_of_their_segment() {
         .map(|it| (it.end.get(), it.is_sealed))
         .collect();
     assert_eq!(ends, [(7, true), (19, true), (31, false)]);
+}
+
+/// Frames of the sealed segment of `long_segment`: several windows of its index, and a part of one.
+const LONG_SEGMENT_FRAMES: u64 = 600;
+
+/// Writes one sealed segment and an active one. Returns the lines.
+fn long_segment(dir: &Path) -> Vec<u8> {
+    let (mut frames, mut history) = (Frames::new(), open(dir));
+    let batches: Vec<_> = (0..LONG_SEGMENT_FRAMES as usize / 3)
+        .map(|at| frames.batch(3, at % 40))
+        .collect();
+    for batch in &batches {
+        history.append(batch).unwrap();
+    }
+    seal(&mut history);
+    history.append(&frames.batch(3, 0)).unwrap();
+    history.sync().unwrap();
+    lines(&batches)
+}
+
+#[test]
+fn listed_frames_are_the_same_with_and_without_a_cached_index() {
+    let dir = tempfile::tempdir().unwrap();
+    let all = long_segment(dir.path());
+    let (uncached, cached) = (open(dir.path()).reader(), open(dir.path()).reader());
+    assert!(read_all(&*cached, 1, usize::MAX).starts_with(&all));
+    // Frames at the ends of windows and of the segment are likely.
+    let edges = sample::select(&[1, 255, 256, 257, 512, 513, 599, 600, 601][..]);
+    let frames = collection::btree_set(prop_oneof![edges, 1..=603_u64], 1..40);
+    proptest!(|(frames in frames, descends: bool, bytes_max in 1..20_000_usize)| {
+        let mut listed: Vec<Index> = frames.into_iter().map(Index).collect();
+        if descends {
+            listed.reverse();
+        }
+        let [fast, plain] = [&uncached, &cached].map(|it| it.read_stored(&listed, bytes_max));
+        prop_assert_eq!(fast.unwrap(), plain.unwrap());
+    });
+}
+
+#[test]
+fn listed_frames_need_only_their_own_entries_and_a_damaged_one_names_the_index() {
+    let dir = tempfile::tempdir().unwrap();
+    let all = long_segment(dir.path());
+    let all: Vec<&[u8]> = all.split_inclusive(|byte| *byte == b'\n').collect();
+    let path = file(dir.path(), 1, "idx");
+    let intact = fs::read(&path).unwrap();
+    let reader = open(dir.path()).reader();
+    // Each byte of the offset and the checksum of frame 300.
+    for at in (32 + 299 * 16..).take(8) {
+        let mut damaged = intact.clone();
+        damaged[at] ^= 0x40;
+        fs::write(&path, damaged).unwrap();
+        let (bytes, _) = reader.read_stored(&[Index(7)], usize::MAX).unwrap();
+        assert_eq!(bytes, all[6]);
+        match reader.read_stored(&[Index(7), Index(300)], usize::MAX) {
+            Err(HistoryError::Damaged { path: named, .. }) => assert_eq!(named, path),
+            // The read ends before the frame, and the next one reports it.
+            Ok((bytes, count)) => assert_eq!((&bytes[..], count), (all[6], 1)),
+            Err(other) => panic!("byte {at}: {other}"),
+        }
+        let error = reader.read_stored(&[Index(300)], usize::MAX).unwrap_err();
+        assert!(
+            matches!(&error, HistoryError::Damaged { path: named, .. } if *named == path),
+            "byte {at}: {error}"
+        );
+    }
 }
 
 /// Ten batches of three frames. Segments 1–6 and 7–18 are sealed, 19–30 is active.

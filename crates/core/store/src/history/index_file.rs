@@ -61,7 +61,7 @@ impl IndexEntry {
     }
 
     /// The caller has checked the length.
-    fn decode(bytes: &[u8]) -> Self {
+    pub(crate) fn decode(bytes: &[u8]) -> Self {
         Self {
             offset: u32_at(bytes, 0),
             crc: u32_at(bytes, 4),

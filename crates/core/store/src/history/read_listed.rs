@@ -1,11 +1,18 @@
 //! Reading single frames that an index has selected.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use tidings_event::Index;
+use tidings_platform::fs::{File, FileExt as _};
 use tidings_timeline::HistoryError;
 
-use super::index_file::IndexEntry;
-use super::reader::{HistoryFiles, SelectedLine, SelectedLines};
+use super::index_file::{ENTRY_BYTES, IndexEntry, index_bytes};
+use super::reader::{HistoryFiles, SealedSegment, SelectedLine, SelectedLines};
+use crate::layout::DiskName;
+
+/// Entries that one system call reads from an index file: 4 KiB.
+const WINDOW_ENTRIES: usize = 256;
 
 impl HistoryFiles {
     /// Reads the first of `frames` that are in one segment. Returns their lines, and how many they are.
@@ -17,8 +24,10 @@ impl HistoryFiles {
         let Some(Index(first)) = frames.first().copied() else {
             return Ok((Bytes::new(), 0));
         };
-        let select = |segment, entries: &[_], bytes| {
-            select_lines(segment, entries, bytes, frames, bytes_max)
+        let select = |segment: u64, entries: &[_], bytes| {
+            select_lines(segment, frames, bytes_max, |index| {
+                line_of(index, segment, entries, bytes)
+            })
         };
         let found = self.with_table(|table| {
             let active = &table.active;
@@ -32,38 +41,95 @@ impl HistoryFiles {
         })?;
         let choice = match found {
             Ok(choice) => choice,
-            Err(segment) => select(segment.first, &self.index(&segment, first)?, segment.bytes),
+            Err(segment) => {
+                if self.index_in_memory(segment.first).is_none()
+                    && let Some(read) = self.read_by_windows(&segment, frames, bytes_max)
+                {
+                    return Ok(read);
+                }
+                select(segment.first, &self.index(&segment, first)?, segment.bytes)
+            }
         };
         Ok((self.read_lines(&choice)?, choice.lines.len()))
     }
+
+    /// Reads only the entries of these frames from the index file. A question needs a few frames of many segments,
+    /// whose whole indexes would not fit the cache.
+    ///
+    /// The checksum of a line also confirms its entry. Returns `None` after any failure: the caller then loads the
+    /// whole index, whose own checksum shows which file is damaged.
+    fn read_by_windows(
+        &self,
+        segment: &SealedSegment,
+        frames: &[Index],
+        bytes_max: u32,
+    ) -> Option<(Bytes, usize)> {
+        let file = File::open(self.path(DiskName::HistoryIndex(segment.first))).ok()?;
+        let (mut window, mut entries) = (0..0, Vec::new());
+        let choice = select_lines(segment.first, frames, bytes_max, |index| {
+            if !window.contains(&index) {
+                (window, entries) = read_window(&file, segment, index)?;
+            }
+            let line = line_of(index, window.start, &entries, segment.bytes)?;
+            (line.offset < line.end && u64::from(line.end) <= segment.bytes).then_some(line)
+        });
+        let lines = &choice.lines;
+        if lines.is_empty() || !lines.is_sorted_by(|a, b| a.end <= b.offset) {
+            return None;
+        }
+        Some((self.read_lines(&choice).ok()?, lines.len()))
+    }
 }
 
-fn select_lines(
-    segment: u64,
+/// Reads the entries of the frames around `index`, and the next entry, which has the end of the last line.
+fn read_window(
+    file: &File,
+    segment: &SealedSegment,
+    index: u64,
+) -> Option<(Range<u64>, Vec<IndexEntry>)> {
+    let count = segment.count as usize;
+    let at = (index.checked_sub(segment.first)).filter(|at| *at < segment.count)? as usize;
+    let start = at - at % WINDOW_ENTRIES;
+    let mut bytes = vec![0; (count - start).min(WINDOW_ENTRIES + 1) * ENTRY_BYTES];
+    file.read_exact_at(&mut bytes, index_bytes(start)).ok()?;
+    let first = segment.first + start as u64;
+    let entries = bytes.chunks_exact(ENTRY_BYTES).map(IndexEntry::decode);
+    Some((first..first + WINDOW_ENTRIES as u64, entries.collect()))
+}
+
+/// Locates the line of frame `index`. The first of `entries` is that of frame `first`.
+fn line_of(
+    index: u64,
+    first: u64,
     entries: &[IndexEntry],
     segment_bytes: u64,
+) -> Option<SelectedLine> {
+    let at = index.checked_sub(first)? as usize;
+    let entry = entries.get(at)?;
+    Some(SelectedLine {
+        offset: entry.offset,
+        // A segment is smaller than 4 GiB.
+        end: (entries.get(at + 1)).map_or(segment_bytes as u32, |next| next.offset),
+        crc: entry.crc,
+        index,
+    })
+}
+
+/// Selects the lines of `frames`, up to the first that `locate` does not find or that exceeds `bytes_max`.
+fn select_lines(
+    segment: u64,
     frames: &[Index],
     bytes_max: u32,
+    mut locate: impl FnMut(u64) -> Option<SelectedLine>,
 ) -> SelectedLines {
     let mut lines: Vec<SelectedLine> = Vec::new();
     let mut bytes = 0_u32;
-    for Index(index) in frames.iter().copied() {
-        let at = index.checked_sub(segment).map(|at| at as usize);
-        let Some((at, entry)) = at.and_then(|at| Some((at, entries.get(at)?))) else {
-            break;
-        };
-        // A segment is smaller than 4 GiB.
-        let end = (entries.get(at + 1)).map_or(segment_bytes as u32, |next| next.offset);
-        bytes = bytes.saturating_add(end - entry.offset);
+    for line in frames.iter().map_while(|index| locate(index.get())) {
+        bytes = bytes.saturating_add(line.end - line.offset);
         if bytes > bytes_max && !lines.is_empty() {
             break;
         }
-        lines.push(SelectedLine {
-            offset: entry.offset,
-            end,
-            crc: entry.crc,
-            index,
-        });
+        lines.push(line);
     }
     if frames.first() > frames.last() {
         lines.reverse();

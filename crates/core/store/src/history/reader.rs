@@ -511,6 +511,16 @@ impl HistoryFiles {
         Ok(LinesFile::Complete(file))
     }
 
+    /// The index of a sealed segment, if it is cached or its file is not complete yet.
+    pub(super) fn index_in_memory(&self, first: u64) -> Option<Arc<[IndexEntry]>> {
+        let cached = self.indexes.lock().get(first);
+        cached.or_else(|| {
+            let pending = self.pending_indexes.lock();
+            let (_, entries) = pending.iter().find(|(pending, _)| *pending == first)?;
+            Some(Arc::clone(entries))
+        })
+    }
+
     /// The index of a sealed segment, loaded at first use. Errors name `from` as the unreadable
     /// frame.
     pub(super) fn index(
@@ -518,17 +528,7 @@ impl HistoryFiles {
         segment: &SealedSegment,
         from: u64,
     ) -> Result<Arc<[IndexEntry]>, HistoryError> {
-        if let Some(entries) = self.indexes.lock().get(segment.first) {
-            return Ok(entries);
-        }
-        let pending = {
-            let pending = self.pending_indexes.lock();
-            pending
-                .iter()
-                .find(|(first, _)| *first == segment.first)
-                .map(|(_, entries)| Arc::clone(entries))
-        };
-        if let Some(entries) = pending {
+        if let Some(entries) = self.index_in_memory(segment.first) {
             return Ok(entries);
         }
         let path = self.path(DiskName::HistoryIndex(segment.first));
