@@ -57,7 +57,14 @@ impl<C: CompiledTypes> TypeCache<C> {
 
     /// Replaces the types, for agents that get them from a server because they have no state.
     pub(crate) fn update<'a>(&self, types: impl Iterator<Item = TypeJson<'a>>) {
-        self.0.write().replace(types);
+        // Compiles without the lock, which publishers need meanwhile.
+        let mut next = Current {
+            records: Default::default(),
+            by_json: self.0.read().by_json.clone(),
+            all: C::default(),
+        };
+        next.replace(types);
+        *self.0.write() = next;
     }
 
     pub(crate) fn latest(&self) -> C {
