@@ -73,6 +73,9 @@ pub use streaming::frame_line::FrameLine;
 pub use streaming::stream::{EventStream, StreamEvent};
 pub use streaming::stream_request::{From, StreamRequest};
 /// The requests and responses of the methods that return [`Received`].
+///
+/// They gain fields and variants together with the HTTP API, unless this crate also exports them at its top level. So
+/// use `..` in patterns and `_` in matches, and build a request with its `Default` or from JSON.
 pub use tidings_api_types as api_types;
 pub use tidings_api_types::ErrorCode;
 pub use tidings_api_types::cluster::digests::{DamagedFrame, Digests};
