@@ -138,7 +138,7 @@ pub struct Pace {
     pub give_up_after_s: u64,
     /// HTTP statuses on which an event becomes a dead letter immediately.
     pub give_up_on: Vec<u16>,
-    /// Number of attempts to send an event that the receiver says it cannot process, before the event is given up.
+    /// Number of attempts to send an event that the receiver rejects as unprocessable, before the event is given up.
     /// 0: as many as after other errors.
     #[serde(skip_serializing_if = "is_give_up_tries_default")]
     pub give_up_tries: u32,

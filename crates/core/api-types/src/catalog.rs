@@ -76,7 +76,7 @@ pub(crate) fn describe(api: &mut crate::openapi::Api) {
         .description("Agents validate events from HTTP and from the events socket. A relay learns of a changed schema within 30 seconds. The timeline still stores what the relay accepted before that, followed by an event Catalog/PayloadMisfit that names the problem.")
         .body::<RegisteredType>()
         .returns::<RegisteredType>()
-        .error(400, "The schema is invalid (schema_invalid), the rules are (rules_invalid), or Check is set without a schema (schema_missing); the error's Message says where and why.")
+        .error(400, "The schema is invalid (schema_invalid), the rules are invalid (rules_invalid), or Check is set without a schema (schema_missing); the error's Message says where and why.")
         .error(413, "The schema is too large.")
         .error(503, "There is no leader; see Retry-After.")
         .error(507, "The catalog has the maximum number of types (too_many_types).");

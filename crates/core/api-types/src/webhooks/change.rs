@@ -16,7 +16,7 @@ pub const LANES_MAX: u16 = 64;
 pub const KEEP_OLD_SECRET_S: u64 = 24 * 3_600;
 /// Longest time for which a replaced secret can sign requests, in seconds.
 pub const KEEP_OLD_SECRET_S_MAX: u64 = 30 * 24 * 3_600;
-/// Default number of attempts to send an event that the receiver says it cannot process.
+/// Default number of attempts to send an event that the receiver rejects as unprocessable.
 pub const GIVE_UP_TRIES: u32 = 3;
 /// Largest such number.
 pub const GIVE_UP_TRIES_MAX: u32 = 100;

@@ -68,7 +68,7 @@ impl Kind for ObjectKind {
 #[serde(rename_all = "PascalCase")]
 pub struct Position {
     version: String,
-    /// The watched namespace, or `*`. The position says nothing about others.
+    /// The watched namespace, or `*`. The position does not apply to other namespaces.
     namespace: String,
 }
 
