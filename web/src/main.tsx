@@ -3,15 +3,15 @@ import "./page.css";
 import { type JSX, render } from "preact";
 import { useCallback, useEffect, useMemo, useRef, useState } from "preact/hooks";
 
-import { Api } from "./api";
-import { Deliveries } from "./deliveries";
-import { useKeys } from "./keys";
-import { Link } from "./link";
-import { Members } from "./members";
-import { HOME, type Navigate, parseRoute, urlOf, VIEWS, type View } from "./route";
-import { Servers } from "./servers";
-import { State } from "./state";
-import { Timeline } from "./timeline";
+import { Api } from "./api/api";
+import { Members } from "./cluster/members";
+import { Servers } from "./cluster/servers";
+import { Deliveries } from "./deliveries/deliveries";
+import { useKeys } from "./navigation/keys";
+import { Link } from "./navigation/link";
+import { HOME, type Navigate, parseRoute, urlOf, VIEWS, type View } from "./navigation/route";
+import { State } from "./state/state";
+import { Timeline } from "./timeline/timeline";
 
 const NAMES: Record<View, string> = {
   timeline: "Timeline",

@@ -1,19 +1,20 @@
 import { describe, expect, test, vi } from "vitest";
 
-import { colourOf } from "./colour";
-import { addCondition, payloadCondition } from "./condition";
-import { curlOfEntry, curlOfEvent } from "./curl";
-import { escapeInvisible, truncate } from "./escape";
-import { rowsOf, summarize, type TimelineEvent } from "./event";
-import { ExactNumber, parseExact } from "./exact";
-import { filterParameters, joinTopics, NO_FILTER, splitTopics } from "./filter";
-import { readLines } from "./lines";
-import { formatDuration, formatMoment, parseMoment, parseRange } from "./moment";
-import { periodOfRange, STEPS } from "./period";
-import { countListed, formatShortCount, topicTotals } from "./rates";
-import { HOME, parseRoute, urlOf } from "./route";
-import { BYTES_MAX, ROWS_MAX, Rows } from "./rows";
-import { describeTerm, highlightsOf, parseSearch } from "./search";
+import { curlOfEntry, curlOfEvent } from "./api/curl";
+import { rowsOf, summarize, type TimelineEvent } from "./api/event";
+import { ExactNumber, parseExact } from "./api/exact";
+import { readLines } from "./api/lines";
+import { periodOfRange, STEPS } from "./chart/period";
+import { countListed, topicTotals } from "./chart/rates";
+import { colourOf } from "./controls/colour";
+import { BYTES_MAX, ROWS_MAX, Rows } from "./list/rows";
+import { HOME, parseRoute, urlOf } from "./navigation/route";
+import { addCondition, payloadCondition } from "./query/condition";
+import { filterParameters, joinTopics, NO_FILTER, splitTopics } from "./query/filter";
+import { describeTerm, highlightsOf, parseSearch } from "./query/search";
+import { formatShortCount } from "./text/count";
+import { escapeInvisible, truncate } from "./text/escape";
+import { formatDuration, formatMoment, parseMoment, parseRange } from "./text/moment";
 
 describe("untrusted text", () => {
   test("invisible characters are escaped", () => {

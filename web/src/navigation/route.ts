@@ -1,0 +1,98 @@
+import { type Filter, NO_FILTER } from "../query/filter";
+
+export const VIEWS = ["timeline", "members", "servers", "deliveries", "state"] as const;
+export type View = (typeof VIEWS)[number];
+
+/** Time spans that the chart of event rates can show. */
+export const SPANS = ["5m", "1h", "6h", "24h"] as const;
+export type Span = (typeof SPANS)[number];
+
+/** What the page shows, as stored in the query of its URL. */
+export interface Route {
+  view: View;
+  filter: Filter;
+  /** Top of the list: an index or a time. Empty: the newest event, and the list follows new ones. */
+  at: string;
+  /** The event that is open: its index and ID (`4711.01KAN…`), or only an index for the first event there. */
+  event: string;
+  span: Span;
+  /** Topic and key of the state view. */
+  topic: string;
+  entry: string;
+  /** The webhook that the deliveries view shows, and its attempt that is open. */
+  webhook: string;
+  attempt: string;
+}
+
+/** Changes what the page shows. With `replaces`, the browser's Back button skips the previous state. */
+export type Navigate = (to: Partial<Route>, replaces?: boolean) => void;
+
+export const HOME: Route = {
+  view: "timeline",
+  filter: NO_FILTER,
+  at: "",
+  event: "",
+  span: "5m",
+  topic: "",
+  entry: "",
+  webhook: "",
+  attempt: "",
+};
+
+/** Parses the query of a URL, and ignores unknown parameters and values. */
+export function parseRoute(search: string): Route {
+  const query = new URLSearchParams(search);
+  const text = (name: string) => query.get(name) ?? "";
+  const view = VIEWS.find((view) => view === text("view")) ?? HOME.view;
+  const event = /^\d+(\..+)?$/s.test(text("event")) ? text("event") : "";
+  return {
+    view,
+    filter: {
+      search: text("search"),
+      topics: query.getAll("topic").filter((topic) => topic !== ""),
+      key: text("key"),
+      namespace: text("namespace"),
+      node: text("node"),
+      expression: text("filter"),
+      from: text("from"),
+      until: text("until"),
+    },
+    at: text("at"),
+    event,
+    span: SPANS.find((span) => span === text("span")) ?? HOME.span,
+    topic: text("of"),
+    entry: text("entry"),
+    webhook: text("webhook"),
+    attempt: text("attempt"),
+  };
+}
+
+/** Inverse of `parseRoute`: the URL of a route, relative to the page. */
+export function urlOf(route: Route): string {
+  const query = new URLSearchParams();
+  const add = (name: string, value: string) => value !== "" && query.append(name, value);
+  if (route.view !== HOME.view) add("view", route.view);
+  if (route.view === "timeline") {
+    add("search", route.filter.search);
+    for (const topic of route.filter.topics) add("topic", topic);
+    add("key", route.filter.key);
+    add("namespace", route.filter.namespace);
+    add("node", route.filter.node);
+    add("filter", route.filter.expression);
+    add("from", route.filter.from);
+    add("until", route.filter.until);
+    add("at", route.at);
+    add("event", route.event);
+    if (route.span !== HOME.span) add("span", route.span);
+  }
+  if (route.view === "state") {
+    add("of", route.topic);
+    add("entry", route.entry);
+  }
+  if (route.view === "deliveries") {
+    add("webhook", route.webhook);
+    add("attempt", route.attempt);
+  }
+  const text = query.toString();
+  return text === "" ? "./" : `./?${text}`;
+}
