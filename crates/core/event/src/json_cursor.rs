@@ -102,14 +102,14 @@ impl<'a> JsonCursor<'a> {
 
 /// The names and value texts of an object's fields; none for other values. Of fields with the same name, decoders use the
 /// last.
-pub(crate) fn fields_of(json: &str) -> impl Iterator<Item = (Cow<'_, str>, &str)> {
+pub fn fields_of(json: &str) -> impl Iterator<Item = (Cow<'_, str>, &str)> {
     let mut cursor = JsonCursor::new(json);
     let is_object = cursor.enter(b'{');
     std::iter::from_fn(move || Some((is_object.then(|| cursor.next_name())??, cursor.value())))
 }
 
 /// The texts of a list's items; none for other values.
-pub(crate) fn items_of(json: &str) -> impl Iterator<Item = &str> {
+pub fn items_of(json: &str) -> impl Iterator<Item = &str> {
     let mut cursor = JsonCursor::new(json);
     let is_list = cursor.enter(b'[');
     std::iter::from_fn(move || (is_list && cursor.next_item()).then(|| cursor.value()))
@@ -137,7 +137,7 @@ pub(crate) fn scalars_of(json: &str) -> impl Iterator<Item = Scalar<'_>> {
 }
 
 /// The decoded text of a JSON string with its quotes. `None` for other values.
-pub(crate) fn string_of(json: &str) -> Option<Cow<'_, str>> {
+pub fn string_of(json: &str) -> Option<Cow<'_, str>> {
     Some(unescape(json.strip_prefix('"')?.strip_suffix('"')?))
 }
 
