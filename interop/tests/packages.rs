@@ -5,6 +5,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
@@ -113,6 +114,18 @@ fn packages(program: &Path, options: &[&str]) -> Result<TempDir> {
     Ok(folder)
 }
 
+/// Packages of the real program, which take long to compress. Tests that run at the same time share them.
+fn real_packages() -> Result<Arc<TempDir>> {
+    static SHARED: Mutex<Weak<TempDir>> = Mutex::new(Weak::new());
+    let mut shared = SHARED.lock().unwrap_or_else(PoisonError::into_inner);
+    let folder = match shared.upgrade() {
+        Some(folder) => folder,
+        None => Arc::new(packages(&tidings()?, &[])?),
+    };
+    *shared = Arc::downgrade(&folder);
+    Ok(folder)
+}
+
 /// The file in a folder whose name ends like this.
 fn find(folder: &Path, end: &str) -> Result<String> {
     let files =
@@ -160,7 +173,7 @@ fn linux_packages_run_on_a_clean_system() -> Result<()> {
     require_root()?;
     let debootstrap = installed_program("/usr/sbin/debootstrap")?;
     installed_program("/usr/bin/rpm")?;
-    let packages = packages(&tidings()?, &[])?;
+    let packages = real_packages()?;
     let root = tempfile::tempdir()?;
     run(Command::new(debootstrap)
         .args(["--variant=minbase", &release_name()?])
@@ -181,7 +194,7 @@ fn linux_packages_run_on_a_clean_system() -> Result<()> {
 #[test]
 fn image_runs_without_its_host() -> Result<()> {
     require_root()?;
-    let packages = packages(&tidings()?, &[])?;
+    let packages = real_packages()?;
     let folder = tempfile::tempdir()?;
     unpack(&find(packages.path(), "-image.tar")?, folder.path())?;
     let read = |name: &str| -> Result<Value> {

@@ -40,6 +40,12 @@ const BENCH_SMOKES: [(&str, &str); 6] = [
     ("bench of delivery, smoke", "delivery"),
     ("bench of the history, smoke", "history"),
 ];
+/// The folder in `target` for programs of the profile `release`. In `target/release`, those of the profile `bench`
+/// replace them.
+const OPTIMISED: &str = "optimised";
+/// Test programs that move many events or package the program. They run the optimised program, which is several times
+/// as fast, but has no debug assertions.
+const WITH_OPTIMISED_PROGRAM: [&str; 3] = ["interop/page", "interop/packages", "interop/disk"];
 /// Seconds for each target of `cargo xtask fuzz` when no number is given.
 const FUZZ_SECONDS: u32 = 60;
 
@@ -52,12 +58,21 @@ pub fn test(workspace: &Workspace) -> ExitCode {
     // Tests do not build the programs that only other packages' tests start.
     let build =
         || workspace.cargo("build --quiet --profile bench --workspace --bins --tests".split(' '));
-    let early_build = BackgroundBuild::start(vec![build()]);
+    let early_build = BackgroundBuild::start(vec![optimised_build(workspace), build()]);
     let tools = install_tools(workspace, &mut steps);
-    let programs = steps.attempt("build", || {
+    steps.attempt("optimised build", || {
         early_build.finish();
+        build_optimised(workspace)
+    });
+    let optimised = workspace.tidings(OPTIMISED);
+    let programs = steps.attempt("build", || {
         commands::run(&mut build())?;
         let mut programs = TestProgram::build(&mut tests(workspace, &tools))?;
+        for program in &mut programs {
+            if WITH_OPTIMISED_PROGRAM.contains(&program.name.as_str()) {
+                program.set_variable("TIDINGS_BIN", &optimised);
+            }
+        }
         let mut examples = tests(workspace, &tools);
         examples.arg("--doc");
         programs.push(TestProgram::new("examples in the documentation", examples));
@@ -98,12 +113,9 @@ pub fn test(workspace: &Workspace) -> ExitCode {
         let mut bench = Command::new(workspace.target("release/tidings-bench"));
         bench.args(arguments.split(' ')).arg("--quick");
         bench.current_dir(workspace.root());
-        steps.run(name, bench.env("TIDINGS_BIN", workspace.tidings("release")));
+        steps.run(name, bench.env("TIDINGS_BIN", &optimised));
     }
-    // Last, because it replaces the program with an optimised one.
-    if let Some(mut day) = steps.attempt("build for the day", || day_command(workspace)) {
-        steps.run("a day in a cluster", &mut day);
-    }
+    steps.run("a day in a cluster", &mut day_command(workspace));
     steps.finish()
 }
 
@@ -216,17 +228,34 @@ pub fn cluster(workspace: &Workspace, rounds: u32) -> ExitCode {
 
 /// A day in a cluster.
 pub fn day(workspace: &Workspace, arguments: &[String]) -> Result<ExitCode> {
-    replace_by(day_command(workspace)?.args(arguments))
+    build_optimised(workspace)?;
+    replace_by(day_command(workspace).args(arguments))
 }
 
-/// Builds the day's test, and the program in the profile `release`: the test checks how fast the agents answer.
-fn day_command(workspace: &Workspace) -> Result<Command> {
+/// The day's test with the optimised program, because it checks how fast the agents answer.
+fn day_command(workspace: &Workspace) -> Command {
+    let mut day = Command::new(workspace.target(OPTIMISED).join("tidings-day"));
+    day.env("TIDINGS_BIN", workspace.tidings(OPTIMISED));
+    day
+}
+
+/// Builds the program and the day's test in the profile `release`, and copies them to [`OPTIMISED`].
+fn build_optimised(workspace: &Workspace) -> Result<()> {
+    commands::run(&mut optimised_build(workspace))?;
+    let folder = workspace.target(OPTIMISED);
+    std::fs::create_dir_all(&folder)?;
+    for name in ["tidings", "tidings-day"] {
+        let built = workspace.target("release").join(name);
+        std::fs::copy(&built, folder.join(name))
+            .with_context(|| format!("cannot copy {}", built.display()))?;
+    }
+    Ok(())
+}
+
+fn optimised_build(workspace: &Workspace) -> Command {
     // With the examples, the libraries have the same features as in the tests, and are not built again.
     let build = "build --quiet --release --workspace --bin tidings --bin tidings-day --examples";
-    commands::run(&mut workspace.cargo(build.split(' ')))?;
-    let mut day = Command::new(workspace.target("release/tidings-day"));
-    day.env("TIDINGS_BIN", workspace.tidings("release"));
-    Ok(day)
+    workspace.cargo(build.split(' '))
 }
 
 /// Long fuzzing with cargo-fuzz; the short form on stable is part of [`test()`].

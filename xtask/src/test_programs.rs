@@ -83,6 +83,11 @@ impl TestProgram {
         }
     }
 
+    /// Sets a variable of its environment.
+    pub fn set_variable(&mut self, name: &str, path: &Path) {
+        self.command.env(name, path);
+    }
+
     fn rank(&self) -> usize {
         let slow = |name: &&str| self.name == format!("interop/{name}");
         SLOWEST.iter().position(slow).unwrap_or(SLOWEST.len())
