@@ -105,7 +105,7 @@ pub(crate) fn replica_config(config: &Config, data_dir: &Path, node_id: u64) -> 
             VerifyDepth::Tail => VerifyHistory::Tail,
             VerifyDepth::All => VerifyHistory::All,
         },
-        clock: Arc::new(wall_clock),
+        clock: Arc::new(|| Timestamp::from(SystemTime::now())),
     }
 }
 
@@ -180,12 +180,4 @@ pub(crate) fn api_config(config: &Config, token: Option<&TokenText>) -> ApiConfi
 /// Seconds, rounded up, so that nothing is deleted or forgotten too early.
 fn whole_seconds(duration: Duration) -> u64 {
     duration.as_secs() + u64::from(duration.subsec_nanos() > 0)
-}
-
-fn wall_clock() -> Timestamp {
-    // A time before 1970 means that the clock was never set.
-    let since = SystemTime::now()
-        .duration_since(SystemTime::UNIX_EPOCH)
-        .unwrap_or_default();
-    Timestamp::from_unix_micros(i64::try_from(since.as_micros()).unwrap_or(i64::MAX))
 }

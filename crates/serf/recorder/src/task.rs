@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime};
 
 use parking_lot::Mutex;
 use tidings_event::{Filter, Limits, NamespaceSet, Timestamp, TopicSet};
@@ -279,7 +279,7 @@ impl Proposer for Running {
         if proposals.is_empty() {
             return None;
         }
-        let wall = wall_clock();
+        let wall = Timestamp::from(SystemTime::now());
         task.stamper.set_time(wall);
         let mut group = CommandGroup::new();
         let is_sent = proposals.iter().map(|proposal| {
@@ -327,13 +327,6 @@ fn subscribe(replica: &Replica) -> Subscription {
 }
 
 #[allow(clippy::disallowed_methods)] // The task, unlike the recorder, reads the clock.
-fn wall_clock() -> Timestamp {
-    let since = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    Timestamp::from_unix_micros(i64::try_from(since.as_micros()).unwrap_or(i64::MAX))
-}
-
 fn earlier(time: Timestamp, by: Duration) -> Timestamp {
     let by = i64::try_from(by.as_micros()).unwrap_or(i64::MAX);
     Timestamp::from_unix_micros(time.as_unix_micros().saturating_sub(by))

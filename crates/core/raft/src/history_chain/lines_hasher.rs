@@ -1,8 +1,7 @@
+use data_encoding::HEXLOWER;
 use sha2::{Digest as _, Sha256};
 use tidings_event::{DigestFilter, Index};
 use tidings_timeline::{HistoryError, HistoryReader};
-
-use super::hex;
 
 /// Computes the digest of a range of frames step by step: SHA-256 of their lines, as `sha256sum` does for a segment.
 pub struct LinesHasher {
@@ -44,6 +43,6 @@ impl LinesHasher {
             self.next = if is_end { u64::MAX } else { read.next.get() };
         }
         let is_complete = self.next > self.last;
-        Ok(is_complete.then(|| hex(&self.hash.finalize_reset())))
+        Ok(is_complete.then(|| HEXLOWER.encode(&self.hash.finalize_reset())))
     }
 }

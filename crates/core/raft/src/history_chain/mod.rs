@@ -18,6 +18,7 @@
 mod extender;
 mod lines_hasher;
 
+use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use tidings_event::{Index, Timestamp};
@@ -109,11 +110,7 @@ impl HistoryChain {
 }
 
 fn sha256(text: &str) -> String {
-    hex(&Sha256::digest(text))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    HEXLOWER.encode(&Sha256::digest(text))
 }
 
 /// Name, version and value of each record, oldest first.
@@ -306,10 +303,10 @@ mod tests {
     #[test]
     fn values_are_those_of_sha256sum() {
         let start = HistoryChain::start(TIMELINE, Index(1));
-        let digest = hex(&Sha256::digest("00000000000000000000000007 1\n"));
+        let digest = HEXLOWER.encode(&Sha256::digest("00000000000000000000000007 1\n"));
         assert_eq!(start, digest);
         let next = HistoryChain::next("a", "b");
-        assert_eq!(next, hex(&Sha256::digest("a b\n")));
+        assert_eq!(next, HEXLOWER.encode(&Sha256::digest("a b\n")));
         assert_eq!(next.len(), 64);
     }
 }

@@ -7,6 +7,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use data_encoding::HEXLOWER;
 use http::request::Parts;
 use ring::hmac;
 use serde::{Deserialize, Serialize};
@@ -157,8 +158,7 @@ fn request_hash(parts: &Parts, body: &[u8]) -> String {
         hash.update("\n");
         hash.update(body);
     }
-    let digest = hash.finalize();
-    digest.iter().map(|byte| format!("{byte:02x}")).collect()
+    HEXLOWER.encode(&hash.finalize())
 }
 
 #[cfg(test)]

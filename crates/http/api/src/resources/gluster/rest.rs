@@ -7,6 +7,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::response::Response;
 use bytes::BytesMut;
+use data_encoding::HEXLOWER;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use tidings_api_types::ErrorCode;
@@ -97,7 +98,5 @@ pub(crate) async fn listen(
 
 fn message_id(message: &str) -> String {
     let hash = Sha256::digest(message.as_bytes());
-    let digits = hash.iter().take(ID_HASH_BYTES);
-    let digits: String = digits.map(|byte| format!("{byte:02x}")).collect();
-    format!("gluster-{digits}")
+    format!("gluster-{}", HEXLOWER.encode(&hash[..ID_HASH_BYTES]))
 }

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use axum::extract::RawQuery;
 use axum::response::Response;
+use data_encoding::HEXLOWER;
 use sha2::{Digest as _, Sha256};
 use tidings_api_types::ErrorCode;
 use tidings_api_types::cluster::digests::{DamagedFrame, DigestInput, Digests, RangeDigests};
@@ -164,7 +165,7 @@ impl DigestRequest {
                     LINE_BYTES_MAX,
                 ),
             };
-            found.digests.push(hex(&hash.finalize()));
+            found.digests.push(HEXLOWER.encode(&hash.finalize()));
             found.to = Index(last);
             work += cost;
             if work >= cost_max {
@@ -249,10 +250,6 @@ fn hash_lines(
     Ok(bytes)
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -314,7 +311,7 @@ mod tests {
         };
         let found = find(&history, 1, 3, 2, DigestInput::Lines);
         assert_eq!(found.to, Index(3));
-        let wanted = [&b"b\nc\n"[..], b"d\n"].map(|lines| hex(&Sha256::digest(lines)));
+        let wanted = [&b"b\nc\n"[..], b"d\n"].map(|lines| HEXLOWER.encode(&Sha256::digest(lines)));
         assert_eq!(found.digests, wanted);
         let crcs: Vec<u8> = [&b"b\n"[..], b"c\n", b"d\n"]
             .iter()
@@ -325,7 +322,7 @@ mod tests {
             })
             .collect();
         let found = find(&history, 1, 3, 3, DigestInput::Checksums);
-        assert_eq!(found.digests, [hex(&Sha256::digest(crcs))]);
+        assert_eq!(found.digests, [HEXLOWER.encode(&Sha256::digest(crcs))]);
     }
 
     /// CRC-32 (IEEE).
