@@ -54,6 +54,8 @@ pub struct Ownership {
     namespace: Option<String>,
     /// The selected topics; empty for all.
     topics: Vec<String>,
+    /// Whether it reads the selected events. An inbox only publishes.
+    reads: bool,
 }
 
 /// The part of an application's record that matters here.
@@ -205,6 +207,16 @@ impl Ownership {
                 name => Some(name.to_owned()),
             },
             topics,
+            reads: true,
+        })
+    }
+
+    /// The ownership of an inbox. Its owner needs no permission to read, and each event is checked when it is published.
+    pub fn of_inbox(accessor: &str, creator: Option<&Creator>) -> Option<Ownership> {
+        let ownership = Ownership::new("inbox", accessor, creator, "*", &[])?;
+        Some(Ownership {
+            reads: false,
+            ..ownership
         })
     }
 
@@ -225,7 +237,7 @@ impl Ownership {
                 return Some(format!("the owner's policy {deleted} was deleted"));
             }
             let owned = self.owned;
-            (!self.is_readable(&grants)).then(|| {
+            (self.reads && !self.is_readable(&grants)).then(|| {
                 format!(
                     "the owner may read none of the topics and namespaces that the {owned} selects"
                 )

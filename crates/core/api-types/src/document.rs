@@ -18,6 +18,7 @@ fn document() -> Value {
         crate::events::describe,
         crate::gluster::describe,
         crate::history::describe,
+        crate::inboxes::describe,
         crate::nomad::describe,
         crate::pool::describe,
         crate::reporters::describe,

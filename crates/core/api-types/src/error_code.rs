@@ -116,6 +116,7 @@ error_codes! {
         /// The agent uses TLS, and the request does not.
         HttpsRequired = "https_required",
         IdInvalid = "id_invalid",
+        InboxInvalid = "inbox_invalid",
         IndexInvalid = "index_invalid",
         IssuerInvalid = "issuer_invalid",
         LastIndexInvalid = "last_index_invalid",
@@ -188,6 +189,10 @@ error_codes! {
         WaitInvalid = "wait_invalid",
         WebhookInvalid = "webhook_invalid",
     }
+    401 {
+        /// A delivery to an inbox lacks the secret or signature, or has a wrong one.
+        SenderUnauthorized = "sender_unauthorized",
+    }
     403 {
         /// The token of an application was rejected.
         ApplicationRefused = "application_refused",
@@ -205,7 +210,9 @@ error_codes! {
         NoAttempt = "no_attempt",
         NoCounter = "no_counter",
         NoDeadLetter = "no_dead_letter",
+        NoDelivery = "no_delivery",
         NoEntry = "no_entry",
+        NoInbox = "no_inbox",
         NoIssuer = "no_issuer",
         /// The history has no version of the object.
         NoObject = "no_object",
@@ -234,6 +241,9 @@ error_codes! {
         GlusterSettingsChanging = "gluster_settings_changing",
         /// The history does not show whether an event changed the state.
         HistoryAmbiguous = "history_ambiguous",
+        /// Another client changed the inbox at the same time: retry.
+        InboxChanging = "inbox_changing",
+        InboxExists = "inbox_exists",
         /// The index is beyond the newest one.
         IndexAhead = "index_ahead",
         /// The cluster has not created a timeline yet.
@@ -262,6 +272,8 @@ error_codes! {
         IndexGone = "index_gone",
     }
     413 {
+        /// The body of a delivery to an inbox is too large, before or after decompression.
+        DeliveryTooLarge = "delivery_too_large",
         EventTooLarge = "event_too_large",
         LineTooLong = "line_too_long",
         SnapshotTooLarge = "snapshot_too_large",
@@ -323,6 +335,8 @@ error_codes! {
         /// The server could not confirm that a change of the servers completed.
         ChangeUnfinished = "change_unfinished",
         HeadPending = "head_pending",
+        /// The inbox has reached its limit of failed deliveries: map them again, or drop them.
+        InboxFull = "inbox_full",
         /// The keys of the token's issuer cannot be fetched.
         IssuerUnavailable = "issuer_unavailable",
         NoLeader = "no_leader",
@@ -348,6 +362,7 @@ error_codes! {
         /// The state has reached `timeline.state_bytes_max`: delete entries, or raise it.
         StateFull = "state_full",
         TooManyCounters = "too_many_counters",
+        TooManyInboxes = "too_many_inboxes",
         TooManyRecords = "too_many_records",
         TooManySenders = "too_many_senders",
         TooManyTypes = "too_many_types",

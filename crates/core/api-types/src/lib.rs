@@ -14,6 +14,7 @@ pub mod deliveries;
 pub mod events;
 pub mod gluster;
 pub mod history;
+pub mod inboxes;
 pub mod nomad;
 pub mod pool;
 pub mod reporters;

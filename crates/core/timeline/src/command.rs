@@ -108,6 +108,12 @@ impl CommandGroup {
         }
     }
 
+    /// Replaces the record and version on which the following commands [depend](CommandGroup::fenced). `None`: they
+    /// are unconditional.
+    pub fn set_fence(&mut self, fence: Option<(&str, u64)>) {
+        self.fence = fence.map(|(record, version)| (record.to_owned(), version));
+    }
+
     /// Number of commands.
     pub fn len(&self) -> usize {
         self.count

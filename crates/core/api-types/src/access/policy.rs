@@ -72,7 +72,7 @@ pub enum Permission {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "PascalCase", deny_unknown_fields, default)]
 pub struct Rights {
-    /// Webhooks, their deliveries and dead letters, and counters.
+    /// Webhooks, their deliveries and dead letters, counters, and inboxes.
     #[serde(alias = "webhooks")]
     pub webhooks: Level,
     /// Registered event types.

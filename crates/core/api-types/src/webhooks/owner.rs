@@ -1,11 +1,11 @@
-//! The owner of a webhook or a counter.
+//! The owner of a webhook, a counter or an inbox.
 
 use serde::{Deserialize, Serialize};
 use tidings_event::Timestamp;
 
 use crate::extensible::Extensible;
 
-/// The caller with whose permissions a webhook or counter reads events.
+/// The caller with whose permissions a webhook or counter reads events, or an inbox publishes them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "PascalCase", default)]

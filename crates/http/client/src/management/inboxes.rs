@@ -1,0 +1,104 @@
+//! Inboxes and their deliveries.
+
+use reqwest::Method;
+use serde_json::json;
+use tidings_api_types::Done;
+use tidings_api_types::inboxes::{
+    DeliveriesDropped, DeliveriesMapped, FailedDeliveries, FailedDelivery, Inbox, InboxChange,
+    InboxDeliveries, InboxList, Trial, TrialResult,
+};
+
+use crate::error::ClientError;
+use crate::received::Received;
+use crate::transport::client::Client;
+
+type Response<T> = Result<Received<T>, ClientError>;
+
+/// Inboxes, at which other systems deliver their webhooks. If an inbox must exist and does not, the error is
+/// [`ClientError::Refused`] with the code `no_inbox`.
+impl Client {
+    /// Lists the inboxes.
+    pub async fn list_inboxes(&self) -> Response<InboxList> {
+        self.request_json(Method::GET, &["v1", "inboxes"], &[], None)
+            .await
+    }
+
+    /// Returns an inbox, without its secret.
+    pub async fn get_inbox(&self, name: &str) -> Response<Inbox> {
+        self.request_json(Method::GET, &["v1", "inboxes", name], &[], None)
+            .await
+    }
+
+    /// Adds an inbox. Only this response has its generated secret.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] with the code `inbox_invalid` or `inbox_exists`.
+    pub async fn add_inbox(&self, name: &str, settings: &InboxChange) -> Response<Inbox> {
+        let (path, query) = (["v1", "inboxes", name], [("new", "true")]);
+        self.request_json(Method::PUT, &path, &query, Some(&json!(settings)))
+            .await
+    }
+
+    /// Changes an inbox, and makes the caller its owner. Fields missing in `change` keep their values.
+    pub async fn change_inbox(&self, name: &str, change: &InboxChange) -> Response<Inbox> {
+        let (path, query) = (["v1", "inboxes", name], [("existing", "true")]);
+        self.request_json(Method::PUT, &path, &query, Some(&json!(change)))
+            .await
+    }
+
+    /// Removes an inbox and its failed deliveries.
+    pub async fn delete_inbox(&self, name: &str) -> Response<Done> {
+        self.request_json(Method::DELETE, &["v1", "inboxes", name], &[], None)
+            .await
+    }
+
+    /// Returns what a body would become, and stores nothing.
+    pub async fn try_inbox(&self, name: &str, trial: &Trial) -> Response<TrialResult> {
+        let path = ["v1", "inboxes", name, "try"];
+        self.request_json(Method::POST, &path, &[], Some(&json!(trial)))
+            .await
+    }
+
+    /// Lists the last deliveries of an inbox with their results.
+    pub async fn list_inbox_deliveries(&self, name: &str) -> Response<InboxDeliveries> {
+        let path = ["v1", "inboxes", name, "deliveries"];
+        self.request_json(Method::GET, &path, &[], None).await
+    }
+
+    /// Lists the stored deliveries of an inbox that could not be mapped.
+    pub async fn list_failed_deliveries(&self, name: &str) -> Response<FailedDeliveries> {
+        let path = ["v1", "inboxes", name, "failed"];
+        self.request_json(Method::GET, &path, &[], None).await
+    }
+
+    /// Returns a failed delivery with its headers and body.
+    pub async fn get_failed_delivery(&self, name: &str, id: &str) -> Response<FailedDelivery> {
+        let path = ["v1", "inboxes", name, "failed", id];
+        self.request_json(Method::GET, &path, &[], None).await
+    }
+
+    /// Maps all failed deliveries again, or the one with this ID. If the response has a `next`, call it again with that
+    /// as `after`.
+    pub async fn retry_failed_deliveries(
+        &self,
+        name: &str,
+        id: Option<&str>,
+        after: Option<&str>,
+    ) -> Response<DeliveriesMapped> {
+        let path = ["v1", "inboxes", name, "failed", "retry"];
+        let query = [id.map(|id| ("id", id)), after.map(|id| ("after", id))];
+        let query: Vec<_> = query.into_iter().flatten().collect();
+        self.request_json(Method::POST, &path, &query, None).await
+    }
+
+    /// Drops all failed deliveries, or the one with this ID.
+    pub async fn drop_failed_deliveries(
+        &self,
+        name: &str,
+        id: Option<&str>,
+    ) -> Response<DeliveriesDropped> {
+        let (path, query) = (["v1", "inboxes", name, "failed"], id.map(|id| ("id", id)));
+        self.request_json(Method::DELETE, &path, query.as_slice(), None)
+            .await
+    }
+}
