@@ -75,6 +75,11 @@ fn web_page_shows_the_timeline() -> Result<()> {
     run_browser_tests("timeline")
 }
 
+#[test]
+fn web_page_shows_failures_facets_and_an_exact_chart() -> Result<()> {
+    run_browser_tests("overview")
+}
+
 /// The page shows the server's sentences, severities and nodes, and finds events by them.
 #[test]
 fn web_page_finds_events() -> Result<()> {
@@ -216,7 +221,8 @@ fn web_page_passes_type_check_and_unit_tests() -> Result<()> {
     Ok(())
 }
 
-/// The repository contains the built page, so that a build of the binary does not need Node.js.
+/// The repository contains the built page, so that a build of the binary does not need Node.js. The script
+/// also checks its size.
 #[test]
 fn built_web_page_matches_its_source() -> Result<()> {
     assert_succeeded(&run(node()?.arg("check-built.js"))?);

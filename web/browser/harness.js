@@ -135,12 +135,30 @@ export async function isLive(page) {
 
 /** The key of the event that the keyboard has selected. */
 export function selectedKey(page) {
-  return page.locator(".line.active .key").textContent();
+  return page.locator(".line.active").getAttribute("data-key");
 }
 
 /** Keys of the rendered events, from top to bottom. */
 export async function listedKeys(page) {
-  return page.locator(".line:visible .key").allTextContents();
+  return page.evaluate(() => [...document.querySelectorAll(".line:not([hidden])")].map((line) => line.dataset.key));
+}
+
+/** Waits until the list has exactly the events with these keys, which are separated by commas. */
+export async function isListed(page, expected) {
+  let keys;
+  try {
+    await waitUntil(`the events ${expected} are listed`, async () => {
+      keys = (await listedKeys(page)).join();
+      return keys === expected;
+    });
+  } catch (error) {
+    throw new Error(`${error.message}; the list has ${keys}`);
+  }
+}
+
+/** Unfolds the fields of the exact filter. */
+export function showFilters(page) {
+  return page.getByRole("button", { name: "Filters", expanded: false }).click();
 }
 
 /** Key and time of the first visible event. The list also renders some lines above it. */
@@ -148,7 +166,7 @@ export async function topEvent(page) {
   return page.getByRole("listbox").evaluate((list) => {
     const { left, top } = list.getBoundingClientRect();
     const line = document.elementFromPoint(left + 200, top + 10)?.closest(".line");
-    return { key: line?.querySelector(".key").textContent, time: line?.querySelector(".time").title };
+    return { key: line?.dataset.key, time: line?.querySelector(".time").title };
   });
 }
 

@@ -93,7 +93,7 @@ after(() => browser?.close());
 /** Runs in the page: stores the time from the navigation to the first visible events. */
 const measureFirstEvents = () => {
   const check = () => {
-    if (document.querySelector(".line:not([hidden]) .key")) globalThis.firstEventsMs = performance.now();
+    if (document.querySelector(".line:not([hidden])")) globalThis.firstEventsMs = performance.now();
     else requestAnimationFrame(check);
   };
   requestAnimationFrame(check);
@@ -119,10 +119,7 @@ test("any time of a long history is shown quickly", { timeout: 3_600_000 }, asyn
     await page.evaluate(() => {
       globalThis.firstVisibleKey = () => {
         const { left, top } = document.querySelector(".list").getBoundingClientRect();
-        return document
-          .elementFromPoint(left + 200, top + 10)
-          ?.closest(".line")
-          ?.querySelector(".key").textContent;
+        return document.elementFromPoint(left + 200, top + 10)?.closest(".line")?.dataset.key;
       };
       const before = globalThis.firstVisibleKey();
       globalThis.jumpMs = new Promise((resolve) => {

@@ -51,21 +51,27 @@ test("markup and invisible characters in any field are shown as text", async () 
   const page = await openPage(browser, "/?filter=Topic.startsWith(%22Hostile%22)");
   const lines = page.locator(".line:visible");
   await waitUntil("both events are visible", async () => (await lines.count()) === 2);
-  const shown = await lines.first().locator(".key").textContent();
-  assert.equal(shown, "user\\u{202e}txt.exe\\u{2066}\\u{200b}\\u{feff}");
-  assert.match(await lines.nth(1).locator(".key").textContent(), /<script>/);
+  const shown = await lines.first().locator(".summary").textContent();
+  const escaped = "user\\u{202e}txt.exe\\u{2066}\\u{200b}\\u{feff}";
+  assert.equal(shown.split(" · ")[0], `${escaped} ${escaped}`);
+  assert.match(await lines.nth(1).locator(".summary").textContent(), /<script>/);
   for (const at of [0, 1]) {
     await lines.nth(at).click();
     await page.getByRole("heading", { name: "Payload" }).waitFor();
     await page.getByText("There are no older events.").waitFor();
     await assertUnharmed(page);
   }
-  // The legend of the chart filters by topic, whatever its name contains.
+  // A facet filters by topic, whatever its name contains.
+  await page.getByRole("button", { name: "Close the event" }).click();
   await page
-    .getByRole("button", { name: /Hostile user/ })
-    .first()
+    .getByRole("region", { name: "Topic" })
+    .getByRole("button", { name: /^Hostile user/ })
     .click();
   await waitUntil("one event is left", async () => (await lines.count()) === 1);
+  await assertUnharmed(page);
+  // Marks of a search are elements, but their content is text.
+  await page.goto(`${agent}/?search=${encodeURIComponent("<script> <img")}`);
+  await lines.first().locator("mark", { hasText: "<img" }).first().waitFor();
   await assertUnharmed(page);
   await page.done();
 });

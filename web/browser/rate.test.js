@@ -60,7 +60,7 @@ test("a page keeps up with ten thousand events a second", { timeout: 600_000 }, 
   }
   await Promise.all(waiting);
   const took = (performance.now() - began) / 1000;
-  const newest = () => page.locator(".line:visible .key").first().textContent();
+  const newest = () => page.locator(".line:visible").first().getAttribute("data-key");
   const left = new Set(Array.from({ length: 20 * BATCH }, (_, at) => `${total - at}`));
   await waitUntil("the last events are in view", async () => left.has(await newest()));
   const seen = await page.evaluate(() => globalThis.seen);

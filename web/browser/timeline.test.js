@@ -9,6 +9,7 @@ import {
   numberedEvents,
   openPage,
   publish,
+  showFilters,
   startProxy,
   topEvent,
   waitUntil,
@@ -78,6 +79,10 @@ test("page reconnects and catches up after a lost connection", async () => {
   }
 });
 
+/** A line without a sentence begins with its type. */
+const listedTypes = async (page) =>
+  (await page.locator(".line:visible .summary").allTextContents()).map((text) => text.split(" ")[0]);
+
 test("the URL contains the filter", async () => {
   await publish([
     { Topic: "Filtered", Type: "A", Key: "web:1", Node: "n7", Namespace: "ops", Payload: { version: 7 } },
@@ -87,6 +92,7 @@ test("the URL contains the filter", async () => {
     { Topic: "Filtered", Type: "E", Key: "web:1", Node: "n7", Namespace: "default", Payload: { version: 7 } },
   ]);
   const page = await openPage(browser);
+  await showFilters(page);
   const enter = async (label, text) => {
     await page.getByLabel(label, { exact: true }).fill(text);
     await page.keyboard.press("Enter");
@@ -96,7 +102,7 @@ test("the URL contains the filter", async () => {
   await enter("Namespace", "ops");
   await enter("Node", "n7");
   await enter("Expression", "Payload.version > 5");
-  const types = () => page.locator(".line:visible .type").allTextContents();
+  const types = () => listedTypes(page);
   await waitUntil("one event is left", async () => (await types()).join() === "A");
   const address = new URL(page.url());
   assert.equal(address.searchParams.get("filter"), "Payload.version > 5");
@@ -106,7 +112,7 @@ test("the URL contains the filter", async () => {
 
   const other = await openPage(browser, address.pathname + address.search);
   await isLive(other);
-  assert.deepEqual(await other.locator(".line:visible .type").allTextContents(), ["A"]);
+  assert.deepEqual(await listedTypes(other), ["A"]);
   assert.equal(await other.getByLabel("Node", { exact: true }).inputValue(), "n7");
   await other.getByLabel("Expression", { exact: true }).fill("Payload.version >");
   await other.keyboard.press("Enter");

@@ -241,7 +241,7 @@ test("every view is accessible at every width and in both colour schemes", async
       await page.getByRole("region", { name: "Sent" }).getByRole("button", { name: "Copy JSON" }).waitFor();
     }
     if (view === "timeline" || view === "event")
-      await page.locator(".chart rect").first().waitFor({ state: "attached" });
+      await page.locator(".chart path").first().waitFor({ state: "attached" });
     else if (view === "empty") await page.getByRole("heading", { name: "No events match" }).waitFor();
     else await page.locator("main h1, main .entries li").first().waitFor();
     if (view === "event") {

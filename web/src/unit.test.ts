@@ -4,8 +4,6 @@ import { curlOfEntry, curlOfEvent } from "./api/curl";
 import { rowsOf, summarize, type TimelineEvent } from "./api/event";
 import { ExactNumber, parseExact } from "./api/exact";
 import { readLines } from "./api/lines";
-import { periodOfRange, STEPS } from "./chart/period";
-import { countListed, topicTotals } from "./chart/rates";
 import { colourOf } from "./controls/colour";
 import { BYTES_MAX, ROWS_MAX, Rows } from "./list/rows";
 import { HOME, parseRoute, urlOf } from "./navigation/route";
@@ -93,12 +91,16 @@ describe("filters and URLs", () => {
           namespace: "ops",
           node: "n 1",
           expression: 'a == "b"',
+          include: ['severity="error"', "Payload.a=1"],
+          exclude: ['node="a&b"'],
           from: "4700",
           until: "2026-11-22T10:00:00.000Z",
         },
         at: "4711",
         event: "12.a.b",
         span: "6h" as const,
+        facets: ["Payload.a"],
+        isFolded: false,
       },
       { ...HOME, view: "state" as const, topic: "Service", entry: "default/web/1" },
       { ...HOME, view: "deliveries" as const, webhook: "ops" },
@@ -168,25 +170,6 @@ describe("conditions of payload values", () => {
       '!(type(Payload) == map && "a" in Payload && type(Payload.a) == map && "b" in Payload.a && Payload.a.b == 1)',
     );
     expect(addCondition("a || b", "c")).toBe("(a || b) && c");
-  });
-});
-
-describe("period of the chart", () => {
-  const minute = 60_000;
-  test.each([
-    // Length, step.
-    [5_000, 1000],
-    [40 * minute, minute],
-    [2 * 60 * minute, 2 * minute],
-    [30 * 24 * 60 * minute, 12 * 60 * minute],
-    [900 * 24 * 60 * minute, 15 * 24 * 60 * minute],
-  ])("a range of %i ms has steps of %i ms", (length, stepMs) => {
-    const from = 100_000 * 24 * 60 * minute;
-    const period = periodOfRange(from, from + length);
-    expect(period.stepMs).toBe(stepMs);
-    expect(period.first * stepMs).toBeLessThanOrEqual(from);
-    expect((period.last + 1) * stepMs).toBeGreaterThanOrEqual(from + length);
-    expect(period.last - period.first).toBeLessThanOrEqual(STEPS);
   });
 });
 
@@ -310,56 +293,4 @@ test("topics get different colours while some are unused", () => {
   const topics = Array.from({ length: 10 }, (_, at) => `Topic${at}`);
   expect(new Set(topics.map(colourOf)).size).toBe(10);
   expect(colourOf("Topic3")).toBe(colourOf("Topic3"));
-});
-
-test("events of the list replace estimates where it has all", () => {
-  const second = (at: number) => new Date(Date.UTC(2026, 10, 22, 7, 0, at));
-  const steps = [0, 1, 2, 3].map((at) => ({
-    from: second(at),
-    until: second(at + 1),
-    isExact: at === 3,
-    counts: new Map([
-      ["a", 100],
-      ["b", 5],
-    ]),
-  }));
-  const events = [1.5, 2.5, 2.6, 3.5].map((at) => ({
-    Topic: "a",
-    Time: new Date(+second(0) + at * 1000).toISOString(),
-  }));
-  const counted = countListed(
-    steps,
-    () => events,
-    [+second(1), Infinity],
-    (topic) => topic === "a",
-  );
-  expect(counted.map(({ counts }) => [counts.get("a"), counts.get("b")])).toEqual([
-    [100, 5],
-    [1, 5],
-    [2, 5],
-    [100, 5],
-  ]);
-  expect(counted.map(({ isExact }) => isExact)).toEqual([false, true, true, true]);
-  expect(
-    countListed(
-      steps,
-      () => events,
-      [Number.NaN, Number.NaN],
-      () => true,
-    ),
-  ).toBe(steps);
-});
-
-test("topic totals are sorted by count", () => {
-  const step = (counts: Record<string, number>) => ({
-    from: new Date(),
-    until: new Date(),
-    isExact: true,
-    counts: new Map(Object.entries(counts)),
-  });
-  expect(topicTotals([step({ a: 1, b: 5 }), step({ a: 2, c: 3 })])).toEqual([
-    ["b", 5],
-    ["a", 3],
-    ["c", 3],
-  ]);
 });

@@ -13,6 +13,13 @@ export class ApiError extends Error {
   }
 }
 
+/** The cause of a failed request, for the user. */
+export function messageOf(error: unknown): string {
+  // Each browser has its own, unclear message for a failed connection.
+  if (error instanceof TypeError) return "the server does not respond";
+  return error instanceof Error ? error.message : String(error);
+}
+
 /** A successful response. */
 export interface Answer<T> {
   body: T;

@@ -1,15 +1,19 @@
 import { truncate } from "../text/escape";
 import { ExactNumber } from "./exact";
 
+export type Severity = "info" | "warning" | "error";
+
 /** What the server derives from an event or an entry by the rules of its source. */
 export interface Summary {
   /** Empty if no rule describes the event. */
   Sentence: string;
-  Severity: "info" | "warning" | "error";
+  Severity: Severity;
   /** Readable name of the object: `web.app[0]`. */
   Subject: string;
   /** The node that the event is about. Empty if there is none. */
   Node: string;
+  /** Whether the event is a change, such as a new version of a job, and not a routine update. */
+  Change?: boolean;
 }
 
 /** An event as the API returns it. */
@@ -63,6 +67,13 @@ export function storedJson(event: Pick<TimelineEvent, "Summary">): string {
  * for it, this is the beginning of its payload. */
 export function describe({ Summary, Payload }: Pick<TimelineEvent, "Summary" | "Payload">, max = 200): string {
   return Summary?.Sentence ? truncate(Summary.Sentence, max) : summarize(Payload, max);
+}
+
+/** Like `describe`, for a line that shows neither type nor key. Without a sentence, it begins with them. */
+export function headline(event: TimelineEvent, max = 200): string {
+  if (event.Summary?.Sentence) return describe(event, max);
+  const name = `${truncate(event.Type, 64)} ${truncate(event.Summary?.Subject || event.Key, 128)}`.trim();
+  return [name, describe(event, max)].filter(Boolean).join(" · ");
 }
 
 /** Formats a payload as one line of about `max` characters: `port 8080 · version 7`. Stops there, so that the cost does

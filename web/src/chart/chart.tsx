@@ -1,171 +1,135 @@
-import type { JSX, TargetedMouseEvent } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import type { JSX } from "preact";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import type { Api } from "../api/api";
-import { colourOf } from "../controls/colour";
-import type { Feed } from "../list/feed";
-import { SPANS, type Span } from "../navigation/route";
+import type { Refreshed } from "../api/use-refreshed";
+import { Sign } from "../controls/sign";
+import type { Navigate } from "../navigation/route";
+import { withOnlyErrors } from "../query/choices";
 import type { Filter } from "../query/filter";
-import { formatCount, formatShortCount } from "../text/count";
-import { formatDateTime, formatMoment, type Moment, type MomentRange } from "../text/moment";
-import { Legend } from "./legend";
-import { countListed, type Step, topicTotals } from "./rates";
-import { useSteps } from "./use-steps";
+import { formatCounted } from "../text/count";
+import { timeZoneName } from "../text/moment";
+import { AlertSpans, type Alerts } from "./alerts";
+import { ChangeMarkers } from "./changes";
+import { addUp, totalOf } from "./histogram";
+import { type Period, percentAt, startOf } from "./period";
+import { Plot, type Selection } from "./plot";
+import { formatRange, formatStep, timeTicks } from "./scale";
+import type { Series } from "./series";
 
-const TIME_LABELS = 4;
-const DAY_MS = 86_400_000;
+/** Room for one label of the time axis. */
+const LABEL_PX = 72;
 
 interface Props {
   api: Api;
-  /** The events of the list. */
-  feed: Feed;
   filter: Filter;
-  /** Top of the list. Empty: the newest event. */
-  at: Moment;
-  span: Span;
-  onSpan: (span: Span) => void;
-  onTopics: (topics: string[]) => void;
-  /** The user selected a step of the chart, which ends at this time. */
-  onTime: (time: string) => void;
-  /** The user selected several steps. */
-  onRange: (range: MomentRange) => void;
+  series: Refreshed<Series>;
+  alerts: Refreshed<Alerts>;
+  /** What the chart covers: `in the whole history`. */
+  scopeName: string;
+  navigate: Navigate;
 }
 
-/** A bar chart of the number of events by topic over time. */
-export function Chart({ api, feed, filter, at, span, onSpan, onTopics, onTime, onRange }: Props): JSX.Element {
-  const hasStart = filter.from !== "";
-  /** Whether a selected topic is too rare for the server to name it among all others. */
-  const [isRare, setRare] = useState(false);
-  // Count all topics, so that the legend also offers those that the filter excludes.
-  const counted = useSteps(api, isRare ? filter : { ...filter, topics: [] }, span, at);
-  /** The step under the pointer. */
-  const [hovered, setHovered] = useState<number>();
-  /** The step where the user began to select a range. */
-  const [pressed, setPressed] = useState<number>();
+/** The exact number of events and of errors over time, with changes and alerts. */
+export function Chart({ api, filter, series: loaded, alerts, scopeName, navigate }: Props): JSX.Element {
+  const series = loaded.body;
+  const [selection, setSelection] = useState<Selection>();
+  const lanes = useRef<HTMLDivElement>(null);
+  const [width, setWidth] = useState(0);
+  useLayoutEffect(() => {
+    const observer = new ResizeObserver(([entry]) => setWidth(entry!.contentRect.width));
+    observer.observe(lanes.current!);
+    return () => observer.disconnect();
+  }, []);
 
-  const isSelected = (topic: string) => filter.topics.length === 0 || filter.topics.includes(topic);
-  // The server estimates the number of events in a long time, and may find none of a few.
-  const steps = countListed(counted, () => feed.rows.events(), feed.listedTimes, isSelected);
-  // Sorted by name rather than by count, so that the order is stable.
-  const all = topicTotals(steps);
-  const topics = all
-    .map(([topic]) => topic)
-    .filter(isSelected)
-    .sort();
-  const sums = steps.map(({ counts }) => topics.reduce((sum, topic) => sum + (counts.get(topic) ?? 0), 0));
-  const highest = Math.max(1, ...sums);
-  const step = hovered === undefined ? undefined : steps[hovered];
-  const isHidden = all.some(([topic]) => topic === "") && filter.topics.some((topic) => !topics.includes(topic));
-  useEffect(() => {
-    if (isHidden) setRare(true);
-  }, [isHidden]);
-  const total = (step ? [sums[hovered!] ?? 0] : sums).reduce((sum, count) => sum + count, 0);
-  const isExact = (step ? [step] : steps).every((step) => step.isExact);
-  const stepMs = steps[0] ? steps[0].until.getTime() - steps[0].from.getTime() : 1000;
-  const when = step ? `from ${shortTime(step.from, stepMs)}` : hasStart ? "in this range" : `in ${span}`;
-  /** The first and last step that a click would select. */
-  const marked = hovered === undefined ? undefined : [hovered, pressed ?? hovered].sort((one, other) => one - other);
-
-  const select = (event: TargetedMouseEvent<SVGSVGElement>) => {
-    const end = stepAt(event, steps.length);
-    const [first, last] = [steps[Math.min(end, pressed ?? end)], steps[Math.max(end, pressed ?? end)]];
-    setPressed(undefined);
-    if (!first || !last) return;
-    if (first === last) onTime(last.until.toISOString());
-    else onRange({ from: first.from.toISOString(), until: last.until.toISOString() });
+  const [first, end] = selection ? stepsOf(selection) : [0, Infinity];
+  const counts = addUp(series?.events.slice(first, end) ?? []);
+  const when =
+    series && selection ? formatRange(startOf(series.period, first), startOf(series.period, end)) : scopeName;
+  const numbers = [
+    formatCounted(totalOf(counts), "event"),
+    formatCounted(counts.error, "error"),
+    formatCounted(counts.warning, "warning"),
+  ];
+  const showRange = (fromMs: number, untilMs: number, selected = filter) => {
+    const [from, until] = [fromMs, untilMs].map((ms) => new Date(ms).toISOString()) as [string, string];
+    // A range that reaches the present stays live.
+    navigate({ at: "", filter: { ...selected, from, until: untilMs > Date.now() ? "" : until } });
   };
+  const choose = (period: Period, selection: Selection, isErrors: boolean) => {
+    const [first, end] = stepsOf(selection);
+    const [fromMs, untilMs] = [startOf(period, first), startOf(period, end)];
+    setSelection(undefined);
+    if (end - first > 1) showRange(fromMs, untilMs);
+    else if (isErrors && series?.events[first]?.error) showRange(fromMs, untilMs, withOnlyErrors(filter));
+    else navigate({ at: new Date(untilMs).toISOString() });
+  };
+  const zoomOut = ({ startMs, stepMs, steps }: Period) =>
+    showRange(startMs - steps * stepMs, startMs + 2 * steps * stepMs);
+  const problem = loaded.problem || alerts.problem;
 
   return (
-    <section class="chart" aria-label="Events by topic">
-      <div class="plot">
-        {sums.some((sum) => sum > 0) && <span class="highest">{perSecond(highest, stepMs)}</span>}
-        <svg
-          viewBox={`0 0 ${Math.max(1, steps.length)} 100`}
-          preserveAspectRatio="none"
-          role="img"
-          aria-label={`${formatCount(total)} events ${when}`}
-          onPointerMove={(event) => setHovered(stepAt(event, steps.length))}
-          onPointerLeave={() => {
-            setHovered(undefined);
-            setPressed(undefined);
-          }}
-          onPointerDown={(event) => setPressed(stepAt(event, steps.length))}
-          onPointerUp={select}
-        >
-          {marked && <rect class="hovered" x={marked[0]} y={0} width={marked[1]! - marked[0]! + 1} height={100} />}
-          {steps.map((step, at) => (
-            <Bar key={step.from.getTime()} at={at} step={step} topics={topics} highest={highest} />
-          ))}
-        </svg>
-      </div>
-      <div class="axis" aria-hidden="true">
-        {Array.from({ length: TIME_LABELS }, (_, label) => {
-          const step = steps[Math.floor((label * steps.length) / TIME_LABELS)];
-          return <span key={label}>{step && shortTime(step.from, stepMs)}</span>;
-        })}
-      </div>
-      <div class="legend">
-        <span class="total">
-          <b>
-            {isExact ? "" : "≈ "}
-            {formatShortCount(total)}
-          </b>{" "}
-          {when}
-        </span>
-        <Legend counts={new Map(step ? topicTotals([step]) : all)} selected={filter.topics} onTopics={onTopics} />
-        <fieldset class="spans" aria-label="Time span">
-          {SPANS.map((one) => (
-            <button key={one} type="button" aria-pressed={one === span && !hasStart} onClick={() => onSpan(one)}>
-              {one}
-            </button>
-          ))}
-        </fieldset>
+    <section class="chart" aria-label="Events over time" aria-busy={loaded.isStale || (!series && problem === "")}>
+      <p class="totals">
+        {series && (
+          <>
+            <b>{numbers[0]}</b>
+            <span class={counts.error > 0 ? "bad" : "faint"}>
+              {counts.error > 0 && <Sign severity="error" isDecorative />} {numbers[1]}
+            </span>
+            <span class="warnings faint">
+              {counts.warning > 0 && <Sign severity="warning" isDecorative />} {numbers[2]}
+            </span>
+            <span class="when faint">{when}</span>
+          </>
+        )}
+        {problem !== "" && <span class="when bad">{`${series ? "Outdated" : "No chart"}: ${problem}`}</span>}
+        {series && filter.from !== "" && (
+          <button type="button" class="link" onClick={() => zoomOut(series.period)}>
+            Zoom out
+          </button>
+        )}
+        {series && <span class="unit faint">{`${formatStep(series.period.stepMs)} per bar · ${timeZoneName()}`}</span>}
+      </p>
+      <div class="chart-lanes" ref={lanes}>
+        {series && (
+          <>
+            <ChangeMarkers api={api} filter={filter} series={series} width={width} navigate={navigate} />
+            <Plot
+              series={series}
+              selection={selection}
+              description={`${numbers.join(", ")} ${when}`}
+              onSelection={setSelection}
+              onChoose={(selection, isErrors) => choose(series.period, selection, isErrors)}
+            />
+            {alerts.body && (
+              <AlertSpans alerts={alerts.body} period={series.period} width={width} navigate={navigate} />
+            )}
+            <TimeAxis period={series.period} width={width} />
+          </>
+        )}
       </div>
     </section>
   );
 }
 
-/** The step under the pointer. */
-function stepAt(event: TargetedMouseEvent<SVGSVGElement>, steps: number): number {
-  const { left, width } = event.currentTarget.getBoundingClientRect();
-  return Math.min(steps - 1, Math.max(0, Math.floor(((event.clientX - left) / width) * steps)));
+/** The first selected step, and the one after the last. */
+function stepsOf({ anchor, head }: Selection): [number, number] {
+  return [Math.min(anchor, head), Math.max(anchor, head) + 1];
 }
 
-/** The beginning of a step, as precise as its length: `10:32:05`, `10:32`, `11-22`. The date is shown if it is not
- * today's. */
-function shortTime(time: Date, stepMs: number): string {
-  const [date = "", clock = ""] = formatDateTime(time).split(" ");
-  const isToday = formatMoment(time.toISOString(), new Date()) === clock;
-  if (stepMs >= DAY_MS) return date;
-  return `${isToday ? "" : `${date.slice(5)} `}${clock.slice(0, stepMs < 60_000 ? 8 : 5)}`;
-}
-
-/** The rate that the highest bar represents. */
-function perSecond(count: number, stepMs: number): string {
-  const rate = count / (stepMs / 1000);
-  return `${rate >= 10 ? formatShortCount(rate) : rate.toFixed(1)}/s`;
-}
-
-interface BarProps {
-  at: number;
-  step: Step;
-  topics: string[];
-  highest: number;
-}
-
-/** The stacked bar of one step, with a segment for each topic. */
-function Bar({ at, step, topics, highest }: BarProps): JSX.Element {
-  let y = 100;
+function TimeAxis({ period, width }: { period: Period; width: number }): JSX.Element {
+  const ticks = timeTicks(period.startMs, startOf(period, period.steps), Math.max(2, Math.floor(width / LABEL_PX)));
   return (
-    <g>
-      {topics.map((topic) => {
-        const count = step.counts.get(topic);
-        if (!count) return null;
-        // Even a single event stays visible.
-        const height = Math.max((count / highest) * 96, 0.8);
-        y -= height;
-        return <rect key={topic} data-colour={colourOf(topic)} x={at + 0.1} width={0.8} y={y} height={height} />;
-      })}
-    </g>
+    <div class="time-axis" aria-hidden="true">
+      {ticks
+        // Labels are centred, and would be cut off at the right edge.
+        .filter(({ ms, label }) => (1 - percentAt(period, ms) / 100) * width + 10 > label.length * 3.3)
+        .map(({ ms, label }) => (
+          <span key={ms} style={{ left: `${percentAt(period, ms)}%` }}>
+            {label}
+          </span>
+        ))}
+    </div>
   );
 }

@@ -1,4 +1,4 @@
-import { type Api, ApiError } from "../api/api";
+import { type Api, ApiError, messageOf } from "../api/api";
 import { type Frame, type Row, rowsOf, type TimelineEvent } from "../api/event";
 import { parseExact } from "../api/exact";
 import { readLines } from "../api/lines";
@@ -244,16 +244,9 @@ export class Feed {
     return this.status === "detached" && this.to >= this.last;
   }
 
-  /** The times between which the list has every event that matches. */
-  get listedTimes(): [number, number] {
-    const isLoaded = this.status === "live" || this.status === "detached";
-    const timeOf = (row: Row | undefined) => (row ? Date.parse(row.event.Time) : Number.NaN);
-    const { rows } = this;
-    if (!isLoaded) return [Number.NaN, Number.NaN];
-    return [
-      this.from <= this.oldest ? -Infinity : timeOf(rows.at(rows.firstNumber)),
-      this.status === "live" || this.isComplete ? Infinity : timeOf(rows.at(rows.endNumber - 1)),
-    ];
+  /** Whether the server has older events that the list has not searched. */
+  get hasOlder(): boolean {
+    return this.from > this.oldest;
   }
 
   /** Streams the events after `to`, and reconnects when the connection is lost. */
@@ -417,12 +410,6 @@ export class Feed {
 /** The `before` parameter of a page that ends with the event at an index, or with the last event before a time. */
 function pageEnd(moment: Moment): Moment {
   return isIndex(moment) ? `${Number(moment) + 1}` : moment;
-}
-
-function messageOf(error: unknown): string {
-  // Each browser has its own, unclear message for a failed connection.
-  if (error instanceof TypeError) return "the server does not respond";
-  return error instanceof Error ? error.message : String(error);
 }
 
 function rowsOfPage(page: Page): Row[] {

@@ -1,9 +1,7 @@
-import { describe, eventRef, type Row } from "../api/event";
-import { colourOf } from "../controls/colour";
-import { truncate } from "../text/escape";
-import { formatDateTime, formatTime } from "../text/moment";
+import { eventRef, type Row } from "../api/event";
 import type { Feed } from "./feed";
-import { highlight } from "./highlight";
+import { Folding, type Line, lineAt } from "./folding";
+import { LineView } from "./line-view";
 
 /** Lines that are rendered above and below the visible ones, for smooth scrolling. */
 const OVERSCAN_LINES = 6;
@@ -11,42 +9,44 @@ const OVERSCAN_LINES = 6;
 const LOAD_AHEAD_LINES = 60;
 /** Limit of the redraw rate for live events, which leaves time for user input. */
 const DRAW_INTERVAL_MS = 100;
+/** Events that the list loads for each action of the user. Without a limit, it would read a long run of similar events to
+ * its end, since they all share one line. */
+const LOAD_ROWS_MAX = 1000;
 
-const CELLS = ["time", "topic", "type", "key", "node", "summary"] as const;
-
-interface Line {
-  element: HTMLElement;
-  cells: Record<(typeof CELLS)[number], HTMLElement>;
-  row: Row | undefined;
-  number: number;
-}
-
-/** The list of events, newest first. Creates elements only for the visible lines. Event data is always set as text,
- * never as markup. */
+/** The list of events, newest first. Creates elements only for the visible lines. */
 export class EventList {
   readonly element: HTMLElement;
+  /** Whether the end of the list is visible, and the list loads older events only on request. */
+  isStalled = false;
   private readonly sizer: HTMLElement;
   private readonly feed: Feed;
   private readonly onOpen: (row: Row) => void;
   private readonly onFollow: () => void;
+  private readonly onStall: () => void;
+  private readonly folding = new Folding();
+  private readonly views: LineView[] = [];
+  /** The lines at the last draw. */
   private lines: Line[] = [];
+  /** What the lines were made from. */
+  private linesKey = "";
   private lineHeight = 26;
-  /** The event with the keyboard focus. */
-  private active: Row | undefined;
+  /** The event with the keyboard focus, and the number of its row. */
+  private active: { row: Row; number: number } | undefined;
   /** Reference of the event that is open. */
   private open = "";
-  /** Row number that corresponds to scroll position 0. */
-  private end = 0;
+  /** The row numbers up to which the list loads without a further action of the user. */
+  private loadLimits = { older: 0, newer: 0 };
   private rows: unknown;
   private lastDraw = 0;
   private timer = 0;
   private frame = 0;
   private readonly resizeObserver: ResizeObserver;
 
-  constructor(feed: Feed, onOpen: (row: Row) => void, onFollow: () => void) {
+  constructor(feed: Feed, onOpen: (row: Row) => void, onFollow: () => void, onStall: () => void) {
     this.feed = feed;
     this.onOpen = onOpen;
     this.onFollow = onFollow;
+    this.onStall = onStall;
     this.element = document.createElement("div");
     this.element.className = "list";
     this.element.tabIndex = 0;
@@ -101,7 +101,19 @@ export class EventList {
   /** Highlights the event that is open. */
   setOpen(reference: string): void {
     this.open = reference;
-    for (const line of this.lines) line.row = undefined;
+    this.requestDraw();
+  }
+
+  /** Whether runs of similar events share one line. */
+  setFolded(isFolded: boolean): void {
+    this.folding.isEnabled = isFolded;
+    this.requestDraw();
+  }
+
+  /** Continues after the list has stalled. */
+  loadOlder(): void {
+    this.pause();
+    this.permitLoading();
     this.requestDraw();
   }
 
@@ -118,105 +130,127 @@ export class EventList {
     cancelAnimationFrame(this.frame);
     this.frame = 0;
     this.lastDraw = performance.now();
-    const { feed, lineHeight } = this;
-    const { rows } = feed;
-    const height = this.element.clientHeight;
-    if (this.rows !== rows) {
-      // The feed was reloaded.
-      this.rows = rows;
-      this.end = rows.endNumber;
-      this.element.scrollTop = 0;
-      for (const line of this.lines) line.row = undefined;
-      if (this.active && this.find(this.active) === undefined) this.active = undefined;
-    }
+    const { element, feed, lineHeight } = this;
+    if (this.rows !== feed.rows) this.reset();
+    const height = element.clientHeight;
+    const moved = this.updateLines() * lineHeight;
     // Keep the visible events in place when others are added above them, even if the list is shorter than the page.
-    const moved = (rows.endNumber - this.end) * lineHeight;
-    const wanted = feed.isFollowing ? 0 : Math.max(0, this.element.scrollTop + moved);
-    this.sizer.style.height = `${Math.max(rows.length * lineHeight, wanted > 0 ? wanted + height : 0)}px`;
-    if (this.element.scrollTop !== wanted) this.element.scrollTop = wanted;
-    this.end = rows.endNumber;
+    const wanted = feed.isFollowing ? 0 : Math.max(0, element.scrollTop + moved);
+    this.sizer.style.height = `${Math.max(this.lines.length * lineHeight, wanted > 0 ? wanted + height : 0)}px`;
+    if (element.scrollTop !== wanted) element.scrollTop = wanted;
+    const top = Math.floor(element.scrollTop / lineHeight);
+    const end = top + Math.ceil(height / lineHeight) + 1;
+    this.showLines(Math.max(0, top - OVERSCAN_LINES), end + OVERSCAN_LINES);
+    this.loadAround(top, end);
+  }
 
-    const top = Math.floor(this.element.scrollTop / lineHeight);
-    const count = Math.ceil(height / lineHeight) + 1;
-    const newest = Math.min(rows.endNumber - 1, rows.endNumber - 1 - top + OVERSCAN_LINES);
-    const oldest = Math.max(rows.firstNumber, rows.endNumber - top - count - OVERSCAN_LINES);
-    const needed = count + 2 * OVERSCAN_LINES;
-    while (this.lines.length < needed) this.lines.push(this.makeLine());
-    const used = new Set<Line>();
+  /** Begins anew after the feed was reloaded. */
+  private reset(): void {
+    const { rows } = this.feed;
+    this.rows = rows;
+    this.lines = [];
+    this.linesKey = "";
+    this.element.scrollTop = 0;
+    const reference = this.active && eventRef(this.active.row.event);
+    const number = reference === undefined ? undefined : rows.find(({ event }) => eventRef(event) === reference);
+    this.active = number === undefined ? undefined : { row: rows.at(number)!, number };
+    this.permitLoading();
+  }
+
+  /** Folds the rows again if they have changed. Returns by how many lines the first visible one has moved down. */
+  private updateLines(): number {
+    const { rows } = this.feed;
+    const key = `${rows.firstNumber} ${rows.endNumber} ${this.folding.isEnabled} ${this.open}`;
+    if (key === this.linesKey) return 0;
+    this.linesKey = key;
+    const top = Math.min(this.lines.length - 1, Math.floor(this.element.scrollTop / this.lineHeight));
+    const anchor = this.lines[top];
+    const index = Number.parseInt(this.open, 10);
+    this.lines = this.folding.linesOf(rows, ({ event }) => event.Index === index && eventRef(event) === this.open);
+    return anchor ? lineAt(this.lines, anchor.number) - top : 0;
+  }
+
+  /** Gives elements to the lines between two positions. */
+  private showLines(first: number, end: number): void {
+    const { feed, views } = this;
+    const { rows } = feed;
+    const lines = this.lines.slice(first, end);
+    // An event keeps its element, which then needs no new content.
+    const wanted = new Set(lines.map(({ number }) => rows.at(number)));
+    const kept = new Map(views.filter(({ row }) => row && wanted.has(row)).map((view) => [view.row, view]));
+    const free = views.filter((view) => kept.get(view.row) !== view);
+    const active = this.active && this.lines[lineAt(this.lines, this.active.number)];
     let above: HTMLElement | undefined;
-    for (let number = newest; number >= oldest; number--) {
-      const line = this.lines[((number % this.lines.length) + this.lines.length) % this.lines.length]!;
-      used.add(line);
-      this.fill(line, number, rows.at(number)!, (rows.endNumber - 1 - number) * lineHeight);
+    this.element.removeAttribute("aria-activedescendant");
+    for (const [at, line] of lines.entries()) {
+      const row = rows.at(line.number)!;
+      const view = kept.get(row) ?? free.pop() ?? views[views.push(new LineView()) - 1]!;
+      view.show(row, line, feed.hasOlder && line.number - line.run < rows.firstNumber, feed.highlights);
+      const { element } = view;
+      element.style.transform = `translateY(${(first + at) * this.lineHeight}px)`;
+      element.ariaSelected = `${eventRef(row.event) === this.open}`;
+      element.classList.toggle("active", line === active);
+      if (line === active) this.element.setAttribute("aria-activedescendant", element.id);
       // Screen readers need the elements in the order of the events.
-      const { element } = line;
       if (above === undefined ? this.sizer.firstChild !== element : above.nextSibling !== element) {
         if (above === undefined) this.sizer.prepend(element);
         else above.after(element);
       }
       above = element;
     }
-    for (const line of this.lines) if (!used.has(line)) line.element.hidden = true;
-    this.describeActive();
-    highlight(this.sizer.querySelectorAll(".line:not([hidden]) > span:not(.time)"), feed.highlights);
-    if (rows.length - top - count < LOAD_AHEAD_LINES) void feed.loadOlder();
-    if (!feed.isFollowing && top < LOAD_AHEAD_LINES) void feed.loadNewer();
+    for (const { element } of free) element.hidden = true;
   }
 
-  private makeLine(): Line {
-    const element = document.createElement("div");
-    element.className = "line";
-    element.setAttribute("role", "option");
-    const cells = {} as Line["cells"];
-    for (const name of CELLS) {
-      const cell = document.createElement("span");
-      cell.className = name;
-      cells[name] = cell;
-      element.append(cell);
-    }
-    this.sizer.append(element);
-    return { element, cells, row: undefined, number: Number.NaN };
+  /** Loads more events if the visible lines are near an end of the list. */
+  private loadAround(top: number, end: number): void {
+    const { feed, loadLimits } = this;
+    const { rows } = feed;
+    // A list that follows drops its oldest rows, and must not load them again.
+    const mayLoad = feed.isFollowing
+      ? rows.length < LOAD_ROWS_MAX && rows.firstNumber <= 0
+      : rows.firstNumber > loadLimits.older;
+    if (mayLoad && this.lines.length - end < LOAD_AHEAD_LINES) void feed.loadOlder();
+    if (!feed.isFollowing && top < LOAD_AHEAD_LINES && rows.endNumber < loadLimits.newer) void feed.loadNewer();
+    const isStalled = !mayLoad && feed.hasOlder && this.lines.length <= end;
+    if (isStalled === this.isStalled) return;
+    this.isStalled = isStalled;
+    this.onStall();
   }
 
-  private fill(line: Line, number: number, row: Row, y: number): void {
-    const { element, cells } = line;
-    element.hidden = false;
-    element.style.transform = `translateY(${y}px)`;
-    if (line.row === row && line.number === number) return;
-    line.row = row;
-    line.number = number;
-    const { event } = row;
-    element.id = `line-${number}`;
-    element.dataset.colour = `${colourOf(event.Topic)}`;
-    element.dataset.severity = event.Summary?.Severity ?? "info";
-    element.setAttribute("aria-selected", `${eventRef(row.event) === this.open}`);
-    cells.time.textContent = formatTime(event.Time);
-    cells.time.title = `${formatDateTime(event.Time)} · index ${event.Index}`;
-    cells.topic.textContent = truncate(event.Topic, 64);
-    cells.type.textContent = truncate(event.Type, 64);
-    cells.key.textContent = truncate(event.Key, 128);
-    cells.node.textContent = truncate(event.Summary?.Node ?? event.Node, 64);
-    cells.summary.textContent = describe(event);
+  private permitLoading(): void {
+    const { rows } = this.feed;
+    this.loadLimits = { older: rows.firstNumber - LOAD_ROWS_MAX, newer: rows.endNumber + LOAD_ROWS_MAX };
+  }
+
+  private pause(): void {
+    if (!this.feed.isFollowing) return;
+    this.feed.isFollowing = false;
+    this.onFollow();
   }
 
   private handleScroll(): void {
-    if (this.element.scrollTop > 1 && this.feed.isFollowing) {
-      this.feed.isFollowing = false;
-      this.onFollow();
-    } else if (this.element.scrollTop <= 0 && !this.feed.isFollowing && this.feed.status === "live") {
+    if (this.element.scrollTop > 1) this.pause();
+    else if (this.element.scrollTop <= 0 && !this.feed.isFollowing && this.feed.status === "live") {
       this.feed.isFollowing = true;
       this.onFollow();
     }
+    this.permitLoading();
     this.requestDraw();
   }
 
   private handleClick(event: MouseEvent): void {
-    const element = (event.target as Element).closest(".line");
-    const line = this.lines.find((line) => line.element === element);
-    if (!line?.row) return;
-    this.active = line.row;
-    this.describeActive();
-    this.onOpen(line.row);
+    const target = event.target as Element;
+    const { row, line } = this.views.find(({ element }) => element.contains(target)) ?? {};
+    if (!row || !line) return;
+    this.active = { row, number: line.number };
+    if (target.closest(".run")) this.setUnfolded(line, !line.isUnfolded);
+    else this.onOpen(row);
+    this.draw();
+  }
+
+  private setUnfolded(line: Line, isUnfolded: boolean): void {
+    this.folding.setUnfolded(this.feed.rows, line, isUnfolded);
+    this.linesKey = "";
   }
 
   /** Selects or opens an event. Returns whether the list uses the key. */
@@ -234,52 +268,46 @@ export class EventList {
     };
     const by = steps[key];
     if (by !== undefined) this.move(by);
-    else if (key === "Enter" && this.active) this.onOpen(this.active);
+    else if (!this.active) return false;
+    else if (key === "Enter") this.onOpen(this.active.row);
+    else if (key === "ArrowRight" || key === "ArrowLeft") this.unfoldActive(this.active.number, key === "ArrowRight");
     else return false;
     return true;
   }
 
-  /** Moves the focus down by a number of events, or up if it is negative. */
+  /** Unfolds or folds the run that has the focus, and moves the focus to its first line. */
+  private unfoldActive(number: number, isUnfolded: boolean): void {
+    let at = lineAt(this.lines, number);
+    while (!isUnfolded && this.lines[at]?.isUnfolded && this.lines[at]!.run === 0) at--;
+    const line = this.lines[at];
+    if (!line || line.run === 0) return;
+    this.setUnfolded(line, isUnfolded);
+    this.focusLine(at);
+  }
+
+  /** Moves the focus down by a number of lines, or up if it is negative. */
   private move(by: number): void {
-    const { rows } = this.feed;
-    if (rows.length === 0) return;
-    const now = this.active && this.find(this.active);
-    const first = rows.endNumber - 1 - Math.ceil(this.element.scrollTop / this.lineHeight);
-    const wanted = now === undefined && Number.isFinite(by) ? first : (now ?? first) - by;
-    const number = Math.min(Math.max(wanted, rows.firstNumber), rows.endNumber - 1);
-    this.active = rows.at(number);
-    const y = (rows.endNumber - 1 - number) * this.lineHeight;
+    // The lines must be those of the current rows.
+    this.draw();
+    if (this.lines.length === 0) return;
+    const now = this.active && lineAt(this.lines, this.active.number);
+    const first = Math.ceil(this.element.scrollTop / this.lineHeight);
+    const wanted = now === undefined && Number.isFinite(by) ? first : (now ?? first) + by;
+    this.permitLoading();
+    this.focusLine(Math.min(Math.max(wanted, 0), this.lines.length - 1));
+  }
+
+  private focusLine(at: number): void {
+    const { number } = this.lines[at]!;
+    const row = this.feed.rows.at(number);
+    this.active = row && { row, number };
+    const y = at * this.lineHeight;
     const { scrollTop, clientHeight } = this.element;
     if (y < scrollTop) this.element.scrollTop = y;
     else if (y + this.lineHeight > scrollTop + clientHeight)
       this.element.scrollTop = y + this.lineHeight - clientHeight;
     // New events must not move the focused one away.
-    if (this.feed.isFollowing) {
-      this.feed.isFollowing = false;
-      this.onFollow();
-    }
+    this.pause();
     this.draw();
-  }
-
-  private find(row: Row): number | undefined {
-    const reference = eventRef(row.event);
-    return this.feed.rows.find((other) => eventRef(other.event) === reference);
-  }
-
-  /** Marks the line with the focus, also for screen readers. */
-  private describeActive(): void {
-    const reference = this.active && eventRef(this.active.event);
-    let id = "";
-    for (const line of this.lines) {
-      const isActive =
-        reference !== undefined &&
-        !line.element.hidden &&
-        line.row !== undefined &&
-        eventRef(line.row.event) === reference;
-      line.element.classList.toggle("active", isActive);
-      if (isActive) id = line.element.id;
-    }
-    if (id) this.element.setAttribute("aria-activedescendant", id);
-    else this.element.removeAttribute("aria-activedescendant");
   }
 }

@@ -6,9 +6,13 @@ const KEYS: [string[], string][] = [
   [["j", "k", "↓", "↑"], "select the next or previous event"],
   [["Page Down", "Page Up", "Home", "End"], "select further away"],
   [["Enter"], "open the selected event"],
+  [["→", "←"], "unfold or fold similar events"],
   [["Esc"], "close the event"],
   [["Space"], "pause, or follow new events"],
   [["/"], "search"],
+  [["e"], "only errors, or all events"],
+  [["f"], "go to the facets"],
+  [["g"], "go to the chart: arrows select a bar, with Shift a range; Enter shows it"],
   [["?"], "show these keys"],
 ];
 

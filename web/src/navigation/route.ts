@@ -3,8 +3,8 @@ import { type Filter, NO_FILTER } from "../query/filter";
 export const VIEWS = ["timeline", "members", "servers", "deliveries", "state"] as const;
 export type View = (typeof VIEWS)[number];
 
-/** Time spans that the chart of event rates can show. */
-export const SPANS = ["5m", "1h", "6h", "24h"] as const;
+/** The times that the chart and the facets can cover, unless the filter has a range. */
+export const SPANS = ["5m", "1h", "6h", "24h", "7d", "all"] as const;
 export type Span = (typeof SPANS)[number];
 
 /** What the page shows, as stored in the query of its URL. */
@@ -16,6 +16,10 @@ export interface Route {
   /** The event that is open: its index and ID (`4711.01KAN…`), or only an index for the first event there. */
   event: string;
   span: Span;
+  /** Payload fields that have a facet: `Payload.Allocation.JobID`. */
+  facets: string[];
+  /** Whether runs of similar events share one line. */
+  isFolded: boolean;
   /** Topic and key of the state view. */
   topic: string;
   entry: string;
@@ -32,7 +36,9 @@ export const HOME: Route = {
   filter: NO_FILTER,
   at: "",
   event: "",
-  span: "5m",
+  span: "all",
+  facets: [],
+  isFolded: true,
   topic: "",
   entry: "",
   webhook: "",
@@ -43,23 +49,28 @@ export const HOME: Route = {
 export function parseRoute(search: string): Route {
   const query = new URLSearchParams(search);
   const text = (name: string) => query.get(name) ?? "";
+  const texts = (name: string) => [...new Set(query.getAll(name))].filter((text) => text !== "");
   const view = VIEWS.find((view) => view === text("view")) ?? HOME.view;
   const event = /^\d+(\..+)?$/s.test(text("event")) ? text("event") : "";
   return {
     view,
     filter: {
       search: text("search"),
-      topics: query.getAll("topic").filter((topic) => topic !== ""),
+      topics: texts("topic"),
       key: text("key"),
       namespace: text("namespace"),
       node: text("node"),
       expression: text("filter"),
+      include: texts("include"),
+      exclude: texts("exclude"),
       from: text("from"),
       until: text("until"),
     },
     at: text("at"),
     event,
     span: SPANS.find((span) => span === text("span")) ?? HOME.span,
+    facets: texts("facet"),
+    isFolded: text("fold") !== "off",
     topic: text("of"),
     entry: text("entry"),
     webhook: text("webhook"),
@@ -79,11 +90,15 @@ export function urlOf(route: Route): string {
     add("namespace", route.filter.namespace);
     add("node", route.filter.node);
     add("filter", route.filter.expression);
+    for (const choice of route.filter.include) add("include", choice);
+    for (const choice of route.filter.exclude) add("exclude", choice);
     add("from", route.filter.from);
     add("until", route.filter.until);
     add("at", route.at);
     add("event", route.event);
     if (route.span !== HOME.span) add("span", route.span);
+    for (const field of route.facets) add("facet", field);
+    if (!route.isFolded) add("fold", "off");
   }
   if (route.view === "state") {
     add("of", route.topic);

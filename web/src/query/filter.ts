@@ -12,6 +12,9 @@ export interface Filter {
   /** The node that events are about, or that sent them. */
   node: string;
   expression: string;
+  /** Values of facets, such as `severity="error"`: see `choiceOf`. Events must have one of each field's included values. */
+  include: string[];
+  exclude: string[];
   /** The first and last moment of the range. Empty: no limit. */
   from: Moment;
   until: Moment;
@@ -24,6 +27,8 @@ export const NO_FILTER: Filter = {
   namespace: "",
   node: "",
   expression: "",
+  include: [],
+  exclude: [],
   from: "",
   until: "",
 };
@@ -41,6 +46,8 @@ export function filterParameters(filter: Filter): URLSearchParams {
   if (topics.length === 0 && suffix !== "") parameters.append("topic", `*${suffix}`);
   if (hasCondition) conditions.push(`(Key == ${JSON.stringify(key)} || ${JSON.stringify(key)} in FilterKeys)`);
   parameters.set("namespace", filter.namespace || "*");
+  for (const choice of filter.include) parameters.append("include", choice);
+  for (const choice of filter.exclude) parameters.append("exclude", choice);
   if (filter.node !== "") conditions.push(nodeCondition(filter.node));
   const expression = filter.expression.trim();
   // Servers of earlier versions would ignore the parameter `search`, but reject this.

@@ -17,4 +17,9 @@ export class FilteredEvents {
     for (const [name, value] of Object.entries(parameters)) query.set(name, value);
     return this.api.send("GET", path, query, undefined, signal);
   }
+
+  /** Sends a request, and parses the response. */
+  async read<T>(path: string, parameters: Record<string, string>, signal: AbortSignal): Promise<T> {
+    return (await this.get(path, parameters, signal)).json();
+  }
 }

@@ -53,6 +53,13 @@ export function formatDateTime(time: string | Date): string {
   return `${date.getFullYear()}-${pad2(date.getMonth() + 1)}-${pad2(date.getDate())} ${pad2(date.getHours())}:${pad2(date.getMinutes())}:${pad2(date.getSeconds())}`;
 }
 
+/** A time for a narrow column: `10:32:07.123` today, `11-22 10:32:07` this year, else `2021-11-22 10:32`. */
+export function formatShortTime(time: string, now: Date): string {
+  const [full, today] = [formatDateTime(time), formatDateTime(now)];
+  if (full.startsWith(today.slice(0, 10))) return formatTime(time);
+  return full.startsWith(today.slice(0, 4)) ? full.slice(5) : full.slice(0, 16);
+}
+
 /** A short form of a moment: `4711`, `10:32:07`, or with the date if it is not today. */
 export function formatMoment(moment: Moment, now: Date): string {
   if (/^\d*$/.test(moment)) return moment;
@@ -67,4 +74,12 @@ export function formatDuration(millis: number): string {
   if (seconds < 5400) return `${Math.round(seconds / 60)} min`;
   if (seconds < 129_600) return `${Math.round(seconds / 3600)} h`;
   return `${Math.round(seconds / 86_400)} d`;
+}
+
+/** The browser's time zone at a time: `UTC`, `UTC+2`, `UTC−3:30`. */
+export function timeZoneName(time = new Date()): string {
+  const offset = -time.getTimezoneOffset();
+  if (offset === 0) return "UTC";
+  const [hours, minutes] = [Math.floor(Math.abs(offset) / 60), Math.abs(offset) % 60];
+  return `UTC${offset > 0 ? "+" : "−"}${hours}${minutes > 0 ? `:${pad2(minutes)}` : ""}`;
 }

@@ -14,7 +14,7 @@ interface Props {
 /** Says why the list is empty, and what to do. */
 export function EmptyList({ feed, filter, navigate }: Props): JSX.Element | null {
   const isSearched = feed.status === "live" || feed.status === "detached";
-  if (feed.rows.length > 0 || !isSearched || feed.from > feed.oldest) return null;
+  if (feed.rows.length > 0 || !isSearched || feed.hasOlder) return null;
   if (JSON.stringify(filter) === JSON.stringify(NO_FILTER)) {
     return (
       <div class="empty">

@@ -2,11 +2,10 @@ import type { JSX } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import { findTopic } from "../controls/colour";
-import type { Navigate } from "../navigation/route";
-import { type Filter, joinTopics, NO_FILTER, splitTopics } from "../query/filter";
-import { describeTerm, parseSearch, type Term } from "../query/search";
-import { truncate } from "../text/escape";
+import { type Navigate, SPANS, type Span } from "../navigation/route";
+import { type Filter, joinTopics, splitTopics } from "../query/filter";
 import { formatDateTime, isIndex, type Moment, parseMoment, parseRange } from "../text/moment";
+import { Chips } from "./chips";
 
 /** The search applies when the user has typed nothing for this long. */
 const TYPING_PAUSE_MS = 300;
@@ -14,17 +13,17 @@ const TYPING_PAUSE_MS = 300;
 interface Props {
   filter: Filter;
   at: Moment;
+  span: Span;
+  /** Whether the controls that can fold away are shown. */
+  isOpen: boolean;
+  onOpen: (isOpen: boolean) => void;
   navigate: Navigate;
 }
 
 /** The search, and the filter as input fields. The fields apply when the user presses Enter or leaves them. */
-export function FilterBar({ filter, at, navigate }: Props): JSX.Element {
+export function FilterBar({ filter, at, span, isOpen, onOpen, navigate }: Props): JSX.Element {
   const [problem, setProblem] = useState("");
-  const [isOpen, setOpen] = useState(false);
   const form = useRef<HTMLFormElement>(null);
-  const exact = [filter.topics.length > 0, filter.key, filter.namespace, filter.node, filter.expression];
-  const count = exact.filter(Boolean).length;
-  const hasAny = count > 0 || [filter.search, filter.from, filter.until, at].some(Boolean);
 
   const apply = () => {
     const fields = new FormData(form.current!);
@@ -40,6 +39,7 @@ export function FilterBar({ filter, at, navigate }: Props): JSX.Element {
     }
     setProblem("");
     const next = {
+      ...filter,
       search: text("search"),
       topics: splitTopics(text("topics")).map((topic) => findTopic(topic) ?? topic),
       key: text("key"),
@@ -69,16 +69,25 @@ export function FilterBar({ filter, at, navigate }: Props): JSX.Element {
         <div class="fields">
           <SearchField filter={filter} navigate={navigate} onLeave={apply} />
           {field("at", "Go to", shownMoment(at), "10:32, 2h, 10:00..10:40, index")}
-          {hasAny && (
-            <button type="button" class="link" onClick={() => navigate({ filter: NO_FILTER, at: "" })}>
-              Clear
-            </button>
-          )}
+          <fieldset class="spans" aria-label="Time of the chart and the facets">
+            {SPANS.map((one) => (
+              <button
+                key={one}
+                type="button"
+                aria-pressed={one === span && filter.from === ""}
+                onClick={() =>
+                  navigate({ span: one, filter: filter.from === "" ? filter : { ...filter, from: "", until: "" } })
+                }
+              >
+                {one === "all" ? "All" : one}
+              </button>
+            ))}
+          </fieldset>
+          <button type="button" class="expand" aria-expanded={isOpen} onClick={() => onOpen(!isOpen)}>
+            Filters
+          </button>
         </div>
-        <button type="button" class="expand" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
-          Exact filter{count > 0 && ` (${count})`}
-        </button>
-        <div class="fields exact">
+        <div class={filter.expression === "" ? "fields exact" : "fields exact used"}>
           {field("topics", "Topic", joinTopics(filter.topics), "all")}
           {field("key", "Key", filter.key, "any")}
           {field("namespace", "Namespace", filter.namespace, "all")}
@@ -88,7 +97,7 @@ export function FilterBar({ filter, at, navigate }: Props): JSX.Element {
             Apply
           </button>
         </div>
-        <Understood filter={filter} navigate={navigate} />
+        <Chips filter={filter} at={at} navigate={navigate} />
         {problem !== "" && (
           <p class="notice" role="alert">
             {problem}
@@ -100,7 +109,11 @@ export function FilterBar({ filter, at, navigate }: Props): JSX.Element {
 }
 
 /** The search field, which applies while the user types. */
-function SearchField({ filter, navigate, onLeave }: Omit<Props, "at"> & { onLeave: () => void }): JSX.Element {
+function SearchField({
+  filter,
+  navigate,
+  onLeave,
+}: Pick<Props, "filter" | "navigate"> & { onLeave: () => void }): JSX.Element {
   const [text, setText] = useState(filter.search);
   const timer = useRef(0);
   /** Whether the user is typing, so that the browser's Back button leads to what was shown before. */
@@ -144,43 +157,6 @@ function SearchField({ filter, navigate, onLeave }: Omit<Props, "at"> & { onLeav
         }}
       />
     </label>
-  );
-}
-
-/** What the page has understood of the search. Each part can be removed. */
-function Understood({ filter, navigate }: Omit<Props, "at">): JSX.Element | null {
-  const terms = parseSearch(filter.search);
-  if (terms.length === 0) return null;
-  const without = ({ start, end }: Term) => `${filter.search.slice(0, start)}${filter.search.slice(end)}`.trim();
-  const topics = terms.flatMap((term) => {
-    const topic = term.isExcluded || term.field !== undefined ? undefined : findTopic(term.text);
-    return topic === undefined ? [] : [{ topic, search: without(term) }];
-  });
-  return (
-    <p class="understood">
-      Events
-      {terms.map((term) => (
-        <button
-          key={term.start}
-          type="button"
-          class="chip"
-          title="Remove this from the search"
-          onClick={() => navigate({ filter: { ...filter, search: without(term) } })}
-        >
-          ✕ {term.isExcluded ? "without" : "with"} <b>{truncate(term.text, 40)}</b> {describeTerm(term)}
-        </button>
-      ))}
-      {topics.map(({ topic, search }) => (
-        <button
-          key={topic}
-          type="button"
-          class="link"
-          onClick={() => navigate({ filter: { ...filter, search, topics: [topic] } })}
-        >
-          Only topic {truncate(topic, 40)}
-        </button>
-      ))}
-    </p>
   );
 }
 

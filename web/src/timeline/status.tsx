@@ -6,7 +6,6 @@ import type { Feed } from "../list/feed";
 import type { Filter } from "../query/filter";
 import { FilteredEvents } from "../query/filtered-events";
 import { formatCount, formatShortCount } from "../text/count";
-import { formatMoment } from "../text/moment";
 import { exactLines, saveFile } from "./download";
 
 interface StatusProps {
@@ -35,7 +34,7 @@ export function Status({ feed, newer, onToggle, children }: StatusProps): JSX.El
     if (status === "detached" && notLoaded > 0) more = `${formatShortCount(notLoaded)} newer indexes`;
     else if (newer > 0) more = `${formatShortCount(newer)} new`;
   }
-  const isSearching = feed.isLoadingOlder && feed.from > feed.oldest;
+  const isSearching = feed.isLoadingOlder && feed.hasOlder;
   return (
     <div class={`status ${style}`}>
       <button type="button" class="toggle" aria-pressed={!feed.isFollowing} onClick={onToggle} title="Space">
@@ -57,27 +56,6 @@ export function Status({ feed, newer, onToggle, children }: StatusProps): JSX.El
       )}
       {children}
     </div>
-  );
-}
-
-/** The time range of the filter, with a button to remove it. */
-export function RangeChip({ filter, onRemove }: { filter: Filter; onRemove: () => void }): JSX.Element | null {
-  const { from, until } = filter;
-  if (from === "" && until === "") return null;
-  const now = new Date();
-  const words = [from && `from ${formatMoment(from, now)}`, until && `until ${formatMoment(until, now)}`]
-    .filter(Boolean)
-    .join(" ");
-  return (
-    <button
-      type="button"
-      class="chip"
-      title="Remove the time range"
-      aria-label={`Only ${words}: remove the time range`}
-      onClick={onRemove}
-    >
-      ✕ {words}
-    </button>
   );
 }
 

@@ -1,0 +1,96 @@
+import { describe, expect, test } from "vitest";
+
+import type { Summary, TimelineEvent } from "../api/event";
+import { highlightsOf, parseSearch } from "../query/search";
+import { shortenIds } from "../text/ids";
+import { Folding, lineAt, signatureOf } from "./folding";
+import { findExcerpt, splitAtMatches } from "./marks";
+import { Rows } from "./rows";
+
+const ID = "0f6c1b2e-77aa-4c3d-9e10-5eed5eed5eed";
+const patterns = (search: string) => highlightsOf(parseSearch(search));
+
+function event(summary: Partial<Summary>, fields: Partial<TimelineEvent> = {}): TimelineEvent {
+  const empty = {
+    Index: 1,
+    Id: "",
+    Time: "",
+    Key: "",
+    Namespace: "",
+    Node: "",
+    Source: "",
+    FilterKeys: null,
+    Payload: null,
+  };
+  const Summary = { Sentence: "", Severity: "info" as const, Subject: "web", Node: "", ...summary };
+  return { ...empty, Topic: "T", Type: "Y", Summary, ...fields };
+}
+
+test("long IDs are shortened, unless the search has found their end", () => {
+  expect(shortenIds(`alloc ${ID}, commit 49c162b66b147e7b03cb9f22c58f9effa5c28baa`)).toBe(
+    "alloc 0f6c1b2e, commit 49c162b6",
+  );
+  expect(shortenIds("179608330824709430812345678 deadbeef")).toBe("179608330824709430812345678 deadbeef");
+  expect(shortenIds(ID, patterns("0f6c"))).toBe("0f6c1b2e");
+  expect(shortenIds(ID, patterns("77aa"))).toBe(ID);
+});
+
+describe("folding", () => {
+  const error = { Severity: "error" } as const;
+  test.each<[Partial<Summary>, Partial<Summary>, boolean]>([
+    [{ Sentence: "load 0.5" }, { Sentence: "load 17" }, true],
+    [
+      { ...error, Subject: "web.app[0]", Sentence: "web.app[0]: failed on w-1", Node: "w-1" },
+      { ...error, Subject: "web.app[12]", Sentence: "web.app[12]: failed on w-2", Node: "w-2" },
+      true,
+    ],
+    [{ Subject: "api-1", Sentence: "api-1: running" }, { Subject: "api-2", Sentence: "api-2: running" }, false],
+    [{ ...error, Sentence: "exit code 1" }, { ...error, Sentence: "exit code 137" }, false],
+    [{ Change: true, Sentence: "version 1" }, { Change: true, Sentence: "version 2" }, false],
+    [{ Sentence: "done" }, { ...error, Sentence: "done" }, false],
+  ])("%j and %j are similar: %s", (one, other, isSimilar) => {
+    expect(signatureOf(event(one)) === signatureOf(event(other))).toBe(isSimilar);
+  });
+
+  test("runs from three events on share a line, and stay unfolded when they grow", () => {
+    const rows = new Rows();
+    const add = (subjects: string) =>
+      rows.addNewer([...subjects].map((Subject) => ({ event: event({ Subject }), ordinal: 0, bytes: 1 })));
+    const folding = new Folding();
+    const lines = (open = -1) => folding.linesOf(rows, (row) => row === rows.at(open));
+    const shown = (open?: number) =>
+      lines(open)
+        .map(({ number, run }) => `${number}${run ? `x${run}` : ""}`)
+        .join(" ");
+    add("aaaabbccc");
+    expect(shown()).toBe("8x3 5 4 3x4");
+    expect([9, 8, 6, 5, 3, 0, -1].map((number) => lineAt(lines(), number))).toEqual([0, 0, 0, 1, 3, 3, 3]);
+    expect(shown(1)).toBe("8x3 5 4 3x4 2 1 0");
+    folding.setUnfolded(rows, lines()[0]!, true);
+    add("c");
+    expect(shown()).toBe("9x4 8 7 6 5 4 3x4");
+    folding.setUnfolded(rows, lines()[0]!, false);
+    expect(shown()).toBe("9x4 5 4 3x4");
+    folding.isEnabled = false;
+    expect(lines()).toHaveLength(10);
+  });
+});
+
+describe("marks", () => {
+  test("overlapping and adjacent matches become one", () => {
+    const pieces = splitAtMatches("xabcd abab", patterns("abc bcd ab"));
+    expect(pieces.map(({ text, isMatch }) => (isMatch ? `[${text}]` : text)).join("")).toBe("x[abcd] [abab]");
+  });
+
+  test.each([
+    ["oom", "Reason: OOM Killed"],
+    ["restarts", "Restarts: 3"],
+    ["needle", `Lines: …${"x".repeat(20)}needle\\n${"y".repeat(39)}…`],
+    ["77aa", `Key: ${ID}`],
+    ["absent", undefined],
+  ])("the excerpt for %s is %s", (search, excerpt) => {
+    const Lines = [`${"x".repeat(99)}needle\n${"y".repeat(99)}`];
+    const Payload = { oom_killed: true, Task: { Reason: "OOM Killed", Restarts: 3, Lines } };
+    expect(findExcerpt(event({}, { Key: ID, Payload }), patterns(search)[0]!)).toBe(excerpt);
+  });
+});

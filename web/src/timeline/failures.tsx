@@ -1,0 +1,72 @@
+import type { JSX } from "preact";
+import { useCallback } from "preact/hooks";
+
+import type { Api } from "../api/api";
+import { eventRef, type Frame, headline, type TimelineEvent } from "../api/event";
+import { useRefreshed } from "../api/use-refreshed";
+import type { Scope } from "../chart/scope";
+import { EventButton } from "../controls/event-button";
+import type { Navigate } from "../navigation/route";
+import type { Filter } from "../query/filter";
+import { FilteredEvents } from "../query/filtered-events";
+import { truncate } from "../text/escape";
+import { formatDuration } from "../text/moment";
+
+/** Frames with errors that the page requests, and failures that it shows. */
+const FRAMES = 50;
+const FAILURES_MAX = 4;
+
+interface Props {
+  api: Api;
+  filter: Filter;
+  scope: Scope;
+  /** Changes when there may be other errors. */
+  version: () => unknown;
+  navigate: Navigate;
+}
+
+/** The newest error of each object, newest first. Instances such as `web[0]` and `web[1]` count as one object. */
+export function latestFailures(errors: TimelineEvent[]): TimelineEvent[] {
+  const newest = new Map<string, TimelineEvent>();
+  for (const event of errors.toSorted((one, other) => Date.parse(other.Time) - Date.parse(one.Time))) {
+    const subject = (event.Summary?.Subject || event.Key).replace(/\[\d+\]$/, "");
+    const object = [event.Namespace, event.Topic, subject].join("\0");
+    if (!newest.has(object)) newest.set(object, event);
+  }
+  return [...newest.values()].slice(0, FAILURES_MAX);
+}
+
+/** What failed last, however many healthy events have followed. The list reports failed requests. */
+export function Failures({ api, filter, scope, version, navigate }: Props): JSX.Element | null {
+  const load = useCallback(
+    async (signal: AbortSignal) => {
+      // A page of the history has only one limit of indexes.
+      const { after = "0", ...bounds } = await scope.bounds(Date.now(), signal);
+      const parameters = { ...bounds, severity: "error", limit: `${FRAMES}`, summary: "true" };
+      const page = await new FilteredEvents(api, filter).read<{ Frames: Frame[] }>("/v1/history", parameters, signal);
+      const frames = page.Frames.filter(({ Index }) => Index > Number(after));
+      return latestFailures(frames.flatMap(({ Events }) => Events).reverse());
+    },
+    [api, filter, scope],
+  );
+  const { body: failures = [] } = useRefreshed(load, version);
+  if (failures.length === 0) return null;
+  return (
+    <section class="failures" aria-labelledby="failures-title">
+      <h2 id="failures-title">Latest failures</h2>
+      <ul>
+        {failures.map((event) => (
+          <EventButton
+            key={eventRef(event)}
+            severity="error"
+            sentence={headline(event, 400)}
+            onClick={() => navigate({ event: eventRef(event) })}
+          >
+            <span class="namespace">{event.Namespace !== "" && `${truncate(event.Namespace, 24)} · `}</span>
+            {formatDuration(Date.now() - Date.parse(event.Time))} ago
+          </EventButton>
+        ))}
+      </ul>
+    </section>
+  );
+}
