@@ -7,9 +7,11 @@ import { Api } from "./api/api";
 import { Members } from "./cluster/members";
 import { Servers } from "./cluster/servers";
 import { Deliveries } from "./deliveries/deliveries";
+import { Inboxes } from "./inboxes/inboxes";
 import { useKeys } from "./navigation/keys";
 import { Link } from "./navigation/link";
 import { HOME, type Navigate, parseRoute, urlOf, VIEWS, type View } from "./navigation/route";
+import { ObjectView } from "./object/object";
 import { State } from "./state/state";
 import { Timeline } from "./timeline/timeline";
 
@@ -18,7 +20,9 @@ const NAMES: Record<View, string> = {
   members: "Members",
   servers: "Servers",
   deliveries: "Deliveries",
+  inboxes: "Inboxes",
   state: "State",
+  object: "Object",
 };
 
 function Page(): JSX.Element {
@@ -37,6 +41,8 @@ function Page(): JSX.Element {
     setRoute(next);
   }, []);
   useEffect(() => {
+    // The view of an object has its name as the title.
+    if (route.view === "object") return;
     document.title = route.view === "timeline" ? "tidings" : `${NAMES[route.view]} · tidings`;
   }, [route.view]);
 
@@ -70,6 +76,15 @@ function Page(): JSX.Element {
       {route.view === "servers" && <Servers api={api} />}
       {route.view === "deliveries" && <Deliveries api={api} route={route} navigate={navigate} />}
       {route.view === "state" && <State api={api} route={route} navigate={navigate} />}
+      {route.view === "inboxes" && <Inboxes api={api} route={route} navigate={navigate} />}
+      {route.view === "object" && (
+        <ObjectView
+          key={JSON.stringify([route.object.topic, route.object.namespace, route.object.key])}
+          api={api}
+          route={route}
+          navigate={navigate}
+        />
+      )}
       <TokenDialog api={api} />
     </>
   );

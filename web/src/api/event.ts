@@ -14,6 +14,8 @@ export interface Summary {
   Node: string;
   /** Whether the event is a change, such as a new version of a job, and not a routine update. */
   Change?: boolean;
+  /** What a task printed last, by stream. */
+  Output?: { Name: string; Text: string }[];
 }
 
 /** An event as the API returns it. */

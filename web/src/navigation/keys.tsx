@@ -7,6 +7,8 @@ const KEYS: [string[], string][] = [
   [["Page Down", "Page Up", "Home", "End"], "select further away"],
   [["Enter"], "open the selected event"],
   [["→", "←"], "unfold or fold similar events"],
+  [["o"], "show the object of the open event"],
+  [["c"], "show what changed before the open event"],
   [["Esc"], "close the event"],
   [["Space"], "pause, or follow new events"],
   [["/"], "search"],

@@ -6,7 +6,10 @@ interface Props {
   to: Route;
   navigate: Navigate;
   class?: string;
-  "aria-current"?: "page" | undefined;
+  style?: Record<string, string>;
+  title?: string;
+  "aria-label"?: string;
+  "aria-current"?: "page" | "true" | undefined;
   "aria-expanded"?: boolean | undefined;
   children: ComponentChildren;
 }

@@ -1,7 +1,26 @@
 import { type Filter, NO_FILTER } from "../query/filter";
 
-export const VIEWS = ["timeline", "members", "servers", "deliveries", "state"] as const;
-export type View = (typeof VIEWS)[number];
+/** The views that have a tab. */
+export const VIEWS = ["timeline", "members", "servers", "deliveries", "inboxes", "state"] as const;
+export type View = (typeof VIEWS)[number] | "object";
+
+/** What the view of an object shows. */
+export interface ObjectSelection {
+  topic: string;
+  key: string;
+  namespace: string;
+  /** The range of the lanes: times, or how long ago (`1h`). Empty: no limit. */
+  from: string;
+  until: string;
+  /** The time or index at which its fields are shown. Empty: now. */
+  at: string;
+  /** Indexes of the compared versions: `4700..4711`. Empty: the last change until `at`. */
+  compare: string;
+}
+
+const NO_OBJECT: ObjectSelection = { topic: "", key: "", namespace: "", from: "", until: "", at: "", compare: "" };
+/** The fields of an object's selection, which are also its parameters. */
+const OBJECT_FIELDS = Object.keys(NO_OBJECT) as (keyof ObjectSelection)[];
 
 /** The times that the chart and the facets can cover, unless the filter has a range. */
 export const SPANS = ["5m", "1h", "6h", "24h", "7d", "all"] as const;
@@ -26,6 +45,9 @@ export interface Route {
   /** The webhook that the deliveries view shows, and its attempt that is open. */
   webhook: string;
   attempt: string;
+  /** The inbox that is open. */
+  inbox: string;
+  object: ObjectSelection;
 }
 
 /** Changes what the page shows. With `replaces`, the browser's Back button skips the previous state. */
@@ -43,6 +65,8 @@ export const HOME: Route = {
   entry: "",
   webhook: "",
   attempt: "",
+  inbox: "",
+  object: NO_OBJECT,
 };
 
 /** Parses the query of a URL, and ignores unknown parameters and values. */
@@ -52,6 +76,11 @@ export function parseRoute(search: string): Route {
   const texts = (name: string) => [...new Set(query.getAll(name))].filter((text) => text !== "");
   const view = VIEWS.find((view) => view === text("view")) ?? HOME.view;
   const event = /^\d+(\..+)?$/s.test(text("event")) ? text("event") : "";
+  if (text("view") === "object") {
+    const object = { ...NO_OBJECT };
+    for (const name of OBJECT_FIELDS) object[name] = text(name);
+    return { ...HOME, view: "object", event, object };
+  }
   return {
     view,
     filter: {
@@ -75,6 +104,8 @@ export function parseRoute(search: string): Route {
     entry: text("entry"),
     webhook: text("webhook"),
     attempt: text("attempt"),
+    inbox: text("inbox"),
+    object: NO_OBJECT,
   };
 }
 
@@ -107,6 +138,11 @@ export function urlOf(route: Route): string {
   if (route.view === "deliveries") {
     add("webhook", route.webhook);
     add("attempt", route.attempt);
+  }
+  if (route.view === "inboxes") add("inbox", route.inbox);
+  if (route.view === "object") {
+    for (const name of OBJECT_FIELDS) add(name, route.object[name]);
+    add("event", route.event);
   }
   const text = query.toString();
   return text === "" ? "./" : `./?${text}`;

@@ -9,6 +9,8 @@ import { colourOf } from "../controls/colour";
 import { CopyButton } from "../controls/copy";
 import { PolledContent } from "../controls/table";
 import { Json } from "../event/json";
+import { Link } from "../navigation/link";
+import { objectRoute } from "../navigation/object-link";
 import type { Route } from "../navigation/route";
 import { containsCondition } from "../query/condition";
 import { NO_FILTER } from "../query/filter";
@@ -150,7 +152,10 @@ function Entries({ api, topic, route, navigate }: Props & { topic: string }): JS
                       }
                     >
                       Show history
-                    </button>
+                    </button>{" "}
+                    <Link to={objectRoute(entry)} navigate={navigate} class="link">
+                      Show versions and related objects
+                    </Link>
                   </p>
                 </div>
               )}

@@ -184,6 +184,7 @@ export function Timeline({ api, route, navigate }: Props): JSX.Element {
             api={api}
             reference={event}
             expression={filter.expression}
+            navigate={navigate}
             onOpen={(event) => navigate({ event })}
             onFilter={change}
             onSurrounding={(index) => navigate({ filter: NO_FILTER, at: `${index + NEWER_FRAMES}` })}

@@ -1,0 +1,120 @@
+import type { JSX } from "preact";
+
+import type { Lane, StateSpan, Version } from "../api/object";
+import { Sign } from "../controls/sign";
+import { Link } from "../navigation/link";
+import { nameOfObject, objectRoute } from "../navigation/object-link";
+import type { Navigate, Route } from "../navigation/route";
+import { truncate } from "../text/escape";
+import { formatDateTime } from "../text/moment";
+import { formatElapsed } from "../text/nanoseconds";
+import { percentOf, type TimeScale } from "./time-scale";
+import { comparisonOf, describeVersion } from "./version";
+
+interface Props {
+  scale: TimeScale;
+  route: Route;
+  navigate: Navigate;
+}
+
+function placeOf(scale: TimeScale, sinceMs: number, untilMs: number): { left: string; width: string } {
+  const left = percentOf(scale, sinceMs);
+  return { left: `${left}%`, width: `${percentOf(scale, untilMs) - left}%` };
+}
+
+/** The states of one object. Each opens the event with which it began. */
+export function StateLane({
+  lane,
+  isOnlyOwn,
+  scale,
+  route,
+  navigate,
+}: Props & { lane: Lane; isOnlyOwn: boolean }): JSX.Element {
+  const { from, until, at } = route.object;
+  const name = nameOfObject(lane);
+  return (
+    <li class="lane">
+      <span class="lane-name" title={truncate(`${lane.Name} ${lane.Key}`, 300)}>
+        {lane.Relation === "self" ? (
+          <span>{isOnlyOwn ? "State" : name}</span>
+        ) : (
+          <Link to={objectRoute(lane, { from, until, at })} navigate={navigate}>
+            {name}
+          </Link>
+        )}
+        {lane.Node !== lane.Name && <span class="faint">{truncate(lane.Node, 64)}</span>}
+      </span>
+      <span class="track">
+        {lane.Spans.map((span) => {
+          const reference = `${span.Index}.${span.Id}`;
+          const isFinal = span.Until === span.Since;
+          const place = placeOf(scale, Date.parse(span.Since), span.Until ? Date.parse(span.Until) : Date.now());
+          return (
+            <Link
+              key={reference}
+              to={{ ...route, event: reference }}
+              navigate={navigate}
+              class={`${isFinal ? "final" : "span"} ${span.Tone}`}
+              style={isFinal ? { left: place.left } : place}
+              title={describeSpan(span)}
+              aria-label={`${name}: ${describeSpan(span)}`}
+              aria-current={route.event === reference ? "true" : undefined}
+            >
+              {(span.Tone === "error" || span.Tone === "warning") && <Sign severity={span.Tone} />}
+              {!isFinal && <span>{truncate(span.State, 60)}</span>}
+            </Link>
+          );
+        })}
+      </span>
+    </li>
+  );
+}
+
+function describeSpan({ State, Since, Until, Sentence }: StateSpan): string {
+  const length = Until === null || Until === Since ? "" : ` for ${formatElapsed(Date.parse(Since), Date.parse(Until))}`;
+  const when = `${Until === Since ? "at" : "since"} ${formatDateTime(Since)}${length}`;
+  return `${truncate(State, 60)} ${when}\n${truncate(Sentence, 300)}`.trim();
+}
+
+/** The versions of the object, newest first, each until the next one. Each selects its difference to the previous. */
+export function VersionLane({
+  versions,
+  compared,
+  scale,
+  route,
+  navigate,
+}: Props & { versions: Version[]; compared: number | undefined }): JSX.Element {
+  const spans = versions.map((version, at) => {
+    const sinceMs = Date.parse(version.Time);
+    return {
+      version,
+      sinceMs,
+      untilMs: version.Deleted ? sinceMs : at > 0 ? Date.parse(versions[at - 1]!.Time) : Date.now(),
+    };
+  });
+  return (
+    <li class="lane">
+      <span class="lane-name">
+        <span>Versions</span>
+      </span>
+      <span class="track">
+        {spans
+          .filter(({ sinceMs, untilMs }) => untilMs >= scale.fromMs && sinceMs <= scale.untilMs)
+          .reverse()
+          .map(({ version, sinceMs, untilMs }) => (
+            <Link
+              key={version.Id}
+              to={{ ...route, object: { ...route.object, compare: comparisonOf(version) } }}
+              navigate={navigate}
+              class="span change"
+              style={placeOf(scale, sinceMs, untilMs)}
+              title={`${formatDateTime(version.Time)}\n${describeVersion(version)}`}
+              aria-current={version.Index === compared ? "true" : undefined}
+            >
+              <span>{describeVersion(version)}</span>
+            </Link>
+          ))}
+      </span>
+    </li>
+  );
+}

@@ -1,0 +1,196 @@
+import type { JSX } from "preact";
+import { useEffect, useLayoutEffect, useRef } from "preact/hooks";
+
+import { useAnswer } from "../api/answer";
+import type { Api } from "../api/api";
+import { type ObjectHistory, objectParameters, type Version } from "../api/object";
+import { colourOf } from "../controls/colour";
+import { Detail } from "../event/detail";
+import { useKeys } from "../navigation/keys";
+import { Link } from "../navigation/link";
+import { nameOfObject, ObjectLink, objectRoute } from "../navigation/object-link";
+import { HOME, type Navigate, type ObjectSelection, type Route } from "../navigation/route";
+import { NO_FILTER } from "../query/filter";
+import { truncate } from "../text/escape";
+import { formatMoment, isIndex, parseRange } from "../text/moment";
+import { Comparison } from "./comparison";
+import { LaneLegend, Lanes } from "./lanes";
+import { ObjectAt } from "./object-at";
+import { TimeField } from "./time-field";
+import { millisOf } from "./time-scale";
+import { comparisonOf } from "./version";
+import { useVersions, Versions } from "./versions";
+
+/** Ranges that reach to now, by their beginning. */
+const RANGES = { "15m": "15m", "1h": "1h", "6h": "6h", "24h": "24h", All: "" };
+/** Newer frames that the timeline shows above an event, for "Surrounding events". */
+const NEWER_FRAMES = 8;
+
+interface Props {
+  api: Api;
+  route: Route;
+  navigate: Navigate;
+}
+
+/** The view of one object: its lanes, its versions and their differences, and its fields at any time. */
+export function ObjectView({ api, route, navigate }: Props): JSX.Element {
+  const { topic, key, namespace, from, until } = route.object;
+  const named = { Topic: topic, Key: key, Namespace: namespace, Name: "" };
+  const parameters = { ...objectParameters(named), since: from, until };
+  const { body, problem, isLoading } = useAnswer<ObjectHistory>(api, "/v1/history/object", parameters, until === "");
+  const object = body?.Object ?? named;
+  const name = nameOfObject(object);
+  const select = (selection: Partial<ObjectSelection>) => navigate({ object: { ...route.object, ...selection } });
+
+  // The link that led here is gone, so the keyboard and screen readers continue at the heading.
+  const heading = useRef<HTMLHeadingElement>(null);
+  useLayoutEffect(() => heading.current?.focus(), []);
+  useEffect(() => {
+    document.title = `${truncate(topic, 64)} ${name} · tidings`;
+  }, [topic, name]);
+  useKeys((key) => {
+    if (key === "Escape") navigate({ event: "" });
+    return key === "Escape";
+  });
+
+  const events: Route = { ...HOME, filter: { ...NO_FILTER, key } };
+  const state = body?.Lanes.find(({ Relation }) => Relation === "self")?.Spans.at(-1);
+  return (
+    <main class="object-view">
+      <div class="object" aria-busy={isLoading}>
+        <header>
+          <h1 ref={heading} tabIndex={-1}>
+            <span data-colour={colourOf(topic)}>{truncate(topic, 64)}</span> {name}
+          </h1>
+          {state && until === "" && <span class={`swatch ${state.Tone}`}>{truncate(state.State, 60)}</span>}
+          <span class="faint">
+            {[object.Namespace && `namespace ${truncate(object.Namespace, 128)}`, name !== key && truncate(key, 300)]
+              .filter(Boolean)
+              .join(" · ")}
+          </span>
+          {body?.Owners.map((owner) => (
+            <ObjectLink
+              key={`${owner.Topic}:${owner.Key}`}
+              object={owner}
+              to={objectRoute(owner, { from, until, at: route.object.at })}
+              navigate={navigate}
+            />
+          ))}
+          <Link to={events} navigate={navigate} class="link all-events">
+            Events with this key
+          </Link>
+        </header>
+        {problem !== "" && <p class="notice">{body ? `Outdated: ${problem}` : problem}</p>}
+        {!body && problem === "" && <p class="hint">Loading…</p>}
+        {!body && problem !== "" && (from !== "" || until !== "") && (
+          <RangeChoice selection={route.object} onSelect={select} />
+        )}
+        {body && <Content api={api} history={body} route={route} navigate={navigate} onSelect={select} />}
+      </div>
+      {route.event !== "" && (
+        <Detail
+          key={route.event}
+          api={api}
+          reference={route.event}
+          expression=""
+          navigate={navigate}
+          onOpen={(event) => navigate({ event })}
+          onFilter={(filter) => navigate({ ...HOME, filter: { ...NO_FILTER, ...filter } })}
+          onSurrounding={(index) => navigate({ ...HOME, at: `${index + NEWER_FRAMES}`, event: route.event })}
+          onClose={() => navigate({ event: "" })}
+        />
+      )}
+    </main>
+  );
+}
+
+interface ContentProps extends Props {
+  history: ObjectHistory;
+  onSelect: (selection: Partial<ObjectSelection>) => void;
+}
+
+function Content({ api, history, route, navigate, onSelect }: ContentProps): JSX.Element {
+  const versions = useVersions(api, history);
+  const indexes = comparedIndexes(route.object, versions.all);
+  const shared = { compared: indexes?.[1], route, navigate };
+  return (
+    <>
+      <section class="card" aria-label="Lanes">
+        <header>
+          <h2>Over time</h2>
+          <RangeChoice selection={route.object} onSelect={onSelect} />
+        </header>
+        <Lanes history={history} onSelect={onSelect} {...shared} />
+        <LaneLegend history={history} />
+      </section>
+      <div class="object-columns">
+        <Versions versions={versions} {...shared} />
+        <div>
+          {indexes && (
+            <Comparison
+              api={api}
+              object={history.Object}
+              versions={versions.all}
+              indexes={indexes}
+              onCompare={(from, to) => onSelect({ compare: `${from}..${to}` })}
+            />
+          )}
+          <ObjectAt
+            api={api}
+            object={history.Object}
+            route={route}
+            navigate={navigate}
+            onTime={(at) => onSelect({ at, compare: "" })}
+          />
+        </div>
+      </div>
+    </>
+  );
+}
+
+/** The versions that the user chose, or else the last change until the chosen time. */
+function comparedIndexes({ compare, at }: ObjectSelection, versions: Version[]): [number, number] | undefined {
+  const atMs = millisOf(at, new Date()) ?? Number.POSITIVE_INFINITY;
+  const last = versions.find(({ Index, Time }) => (isIndex(at) ? Index <= Number(at) : Date.parse(Time) <= atMs));
+  const [, from, to] = /^(\d+)\.\.(\d+)$/.exec(compare || (last ? comparisonOf(last) : "")) ?? [];
+  return from === undefined ? undefined : [Number(from), Number(to)];
+}
+
+function RangeChoice({
+  selection,
+  onSelect,
+}: {
+  selection: ObjectSelection;
+  onSelect: ContentProps["onSelect"];
+}): JSX.Element {
+  const { from, until } = selection;
+  const isOffered = until === "" && Object.values(RANGES).includes(from);
+  const now = new Date();
+  const enter = (text: string) => {
+    const range = text === "" ? { from: "", until: "" } : parseRange(text, new Date());
+    if (!range || isIndex(range.from) || isIndex(range.until)) return false;
+    onSelect(range);
+    return true;
+  };
+  return (
+    <div class="range-choice">
+      <TimeField
+        label="Range"
+        value={isOffered ? "" : `${formatMoment(from, now)}..${formatMoment(until, now)}`}
+        placeholder="10:00..10:40"
+        examples="a range such as 10:00..10:40 or 2h.."
+        onEnter={enter}
+      />
+      {Object.entries(RANGES).map(([name, start]) => (
+        <button
+          key={name}
+          type="button"
+          aria-pressed={isOffered && from === start}
+          onClick={() => onSelect({ from: start, until: "" })}
+        >
+          {name}
+        </button>
+      ))}
+    </div>
+  );
+}
