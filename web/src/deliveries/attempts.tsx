@@ -60,7 +60,7 @@ export function Attempts({ api, webhook, route, navigate, onResult }: Props): JS
     {
       name: "Answer",
       cell: ({ Location, Response, Error: error }) =>
-        truncate(Location === null ? Response || (error ?? "accepted") : `Redirect to ${Location}`, 120),
+        truncate(Location === null ? Response?.trim() || (error ?? "accepted") : `Redirect to ${Location}`, 120),
     },
     {
       name: "Actions",

@@ -7,6 +7,7 @@ import { describe, storedJson, type TimelineEvent } from "../api/event";
 import { usePolling } from "../api/polling";
 import { colourOf } from "../controls/colour";
 import { CopyButton } from "../controls/copy";
+import { Sign } from "../controls/sign";
 import { PolledContent } from "../controls/table";
 import { Json } from "../event/json";
 import { Link } from "../navigation/link";
@@ -16,6 +17,7 @@ import { containsCondition } from "../query/condition";
 import { NO_FILTER } from "../query/filter";
 import { formatCount } from "../text/count";
 import { truncate } from "../text/escape";
+import { shortenIds } from "../text/ids";
 import { formatDateTime, formatDuration } from "../text/moment";
 
 const PAGE_ENTRIES = 200;
@@ -120,25 +122,22 @@ function Entries({ api, topic, route, navigate }: Props & { topic: string }): JS
                 aria-expanded={isOpen}
                 onClick={() => navigate({ topic, entry: isOpen ? "" : entryRef(entry) })}
               >
-                <b>{truncate(entry.Key, 200) || "(no key)"}</b>
+                <Sign severity={entry.Summary?.Severity} />
+                <b>{truncate(isOpen ? entry.Key : shortenIds(entry.Key), 200) || "(no key)"}</b>
                 {entry.Namespace !== "" && entry.Namespace !== "default" && (
                   <span class="faint">{truncate(entry.Namespace, 64)}</span>
                 )}
-                <span class="summary">{describe(entry, 160)}</span>
-                <span class="faint" title={formatDateTime(entry.Time)}>
-                  {formatDuration(Date.now() - Date.parse(entry.Time))}
+                <span class="summary">{shortenIds(describe(entry, 240))}</span>
+                <span class="faint unbroken" title={formatDateTime(entry.Time)}>
+                  {formatDuration(Date.now() - Date.parse(entry.Time))} ago
                 </span>
               </button>
               {isOpen && (
                 <div class="expanded">
-                  <Json value={entry.Payload} />
                   <p class="tools">
-                    <CopyButton label="Copy JSON" text={() => storedJson(entry)} />
-                    <CopyButton label="Copy curl" text={() => curlOfEntry(entry, api.hasToken)} />
-                  </p>
-                  <p class="faint">
-                    Created at index {entry.CreateIndex}, last changed at index {entry.ModifyIndex},{" "}
-                    {formatDateTime(entry.Time)}.{" "}
+                    <Link to={objectRoute(entry)} navigate={navigate} class="link">
+                      Show versions and related objects
+                    </Link>
                     <button
                       type="button"
                       class="link"
@@ -152,10 +151,14 @@ function Entries({ api, topic, route, navigate }: Props & { topic: string }): JS
                       }
                     >
                       Show history
-                    </button>{" "}
-                    <Link to={objectRoute(entry)} navigate={navigate} class="link">
-                      Show versions and related objects
-                    </Link>
+                    </button>
+                    <CopyButton label="Copy JSON" text={() => storedJson(entry)} />
+                    <CopyButton label="Copy curl" text={() => curlOfEntry(entry, api.hasToken)} />
+                  </p>
+                  <Json value={entry.Payload} />
+                  <p class="faint">
+                    Created at index {entry.CreateIndex}, last changed at index {entry.ModifyIndex},{" "}
+                    {formatDateTime(entry.Time)}.
                   </p>
                 </div>
               )}
