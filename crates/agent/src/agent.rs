@@ -13,6 +13,7 @@ use crate::config::Config;
 use crate::config::conflicts::conflicts;
 use crate::credentials::certificates::http_tls;
 use crate::credentials::token::{TokenText, load_token};
+use crate::demo::{Demo, DemoError};
 use crate::error::{RunError, StartError};
 use crate::full_disk;
 use crate::listening::Listening;
@@ -199,6 +200,15 @@ impl Agent {
                 }
             },
         ))
+    }
+
+    /// Writes the events of a demo that was made for this agent's configuration, while the stream is polled. Yields
+    /// their number once, when the day is stored.
+    pub fn run_demo(
+        &self,
+        demo: Demo,
+    ) -> impl Stream<Item = Result<u64, DemoError>> + Send + use<> {
+        demo.run(self.subsystems.role.backend())
     }
 
     /// Serves until `shutdown` completes or the agent fails, and applies each configuration from `reload`. Tokens

@@ -17,11 +17,13 @@
 //! - `roles`: an agent is a server, which stores the timeline, or a relay, which forwards events to servers.
 //! - `pool`: an agent is also a member of a Serf pool, which works without a timeline.
 //! - `sources`: where events come from, besides the HTTP API and the pool.
+//! - `demo`: writes invented events to a new timeline.
 //! - `subsystems`: everything that an agent starts, and the order in which it stops.
 
 mod agent;
 mod config;
 mod credentials;
+mod demo;
 mod error;
 mod full_disk;
 mod history_indexer;
@@ -51,6 +53,7 @@ pub use credentials::secret_file::{SecretFileError, check_secret_files};
 pub use credentials::token::{
     TOKEN_CHARS_MIN, TokenError, TokenFile, TokenText, configured_token, read_token,
 };
+pub use demo::{Demo, DemoError, SharedTimeline};
 pub use error::{RunError, StartError};
 pub use listening::{LISTENING_FILE, Listening};
 pub use process::logging::Logging;

@@ -1,12 +1,17 @@
-//! Invents the events of a busy cluster, for `cargo xtask day` and `cargo xtask bench history`.
+//! Invents the events of a busy cluster. A seed determines all of them.
 //!
-//! A [`Generator`] yields the requests of one team, and for each event a [`Fact`], which says what the event is about.
-//! A seed determines all of them.
+//! - [`demo_steps`] is the small cluster of `tidings agent --dev --demo`, with complete objects, their state and an
+//!   [`incident`].
+//! - A [`Generator`] yields the requests of one team of a large cluster, for `cargo xtask day` and `cargo xtask bench
+//!   history`, and for each event a [`Fact`], which says what the event is about.
 
+mod demo;
 mod fact;
 mod generator;
+pub mod incident;
 mod random;
 
+pub use crate::demo::{Action, Day, Micros, Step, demo_steps};
 pub use crate::fact::{Detail, Fact, JOBS, RARE_WORD, Team, Topic, digest, job_name, node_name};
 pub use crate::generator::{DAY_SECONDS, Generator, Transaction, rfc3339};
 pub use crate::random::Random;

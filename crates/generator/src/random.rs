@@ -46,6 +46,16 @@ impl Random {
         choices[self.below(choices.len())]
     }
 
+    /// A text in the form of the ID of a Git commit.
+    pub fn commit(&mut self) -> String {
+        format!(
+            "{:016x}{:016x}{:08x}",
+            self.bits(),
+            self.bits(),
+            self.bits() as u32
+        )
+    }
+
     /// A text in the form of a UUID.
     pub fn uuid(&mut self) -> String {
         let hex = format!("{:016x}{:016x}", self.bits(), self.bits());

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+#[path = "verbs/demo.rs"]
+mod demo;
 #[path = "verbs/history.rs"]
 mod history;
 mod real_agent;

@@ -27,6 +27,7 @@ pub struct Layers {
     proxy_variables: BTreeMap<String, String>,
     flags: Vec<(&'static str, &'static str, String)>,
     dev: bool,
+    demo: bool,
 }
 
 /// A complete and valid configuration.
@@ -96,6 +97,12 @@ impl Layers {
         self
     }
 
+    /// Changes a default for the demo: no pool, whose first event would precede the demo's day but have a later time.
+    pub fn demo(mut self, demo: bool) -> Layers {
+        self.demo = demo;
+        self
+    }
+
     /// Reads all layers and checks the result.
     ///
     /// # Errors
@@ -118,6 +125,9 @@ impl Layers {
                     .problems
                     .push(origin.problem(format!("unknown key \"{name}\""))),
             }
+        }
+        if self.demo && !loading.origins.contains_key("serf.bind") {
+            loading.config.serf.bind = None;
         }
         if self.dev {
             if !loading.origins.contains_key("node.data_dir") {

@@ -30,6 +30,7 @@ pub struct ConfigCheckArgs {
 /// If the configuration is invalid.
 pub fn run(args: ConfigCheckArgs) -> anyhow::Result<ExitCode> {
     let loaded = args.agent.layers().load()?;
+    args.agent.demo.demo(&loaded)?;
     let mut warnings = loaded.warnings.clone();
     let token = configured_token(&loaded.config.http);
     if let Some(file) = token.context("cannot use the token of http.token_file")? {

@@ -63,7 +63,7 @@ impl Protection {
 }
 
 /// The URL at which a client on this machine reaches the agent.
-fn client_url(listening: &Listening) -> String {
+pub fn client_url(listening: &Listening) -> String {
     let mut listening = listening.clone();
     if listening.http.ip().is_unspecified() {
         listening.http.set_ip(match listening.http.ip() {

@@ -1,17 +1,20 @@
 //! `tidings agent`: runs an agent until it receives SIGINT or SIGTERM.
 
 mod banner;
+mod demo;
 
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Instant;
 
 use anyhow::Context as _;
 use futures_util::StreamExt as _;
-use tidings_agent::{Agent, Layers, LoadedConfig, Logging, StopSignals, reloads};
+use tidings_agent::{Agent, Demo, Layers, LoadedConfig, Logging, StopSignals, reloads};
 
 use crate::terminal::printable::printable;
 use banner::Protection;
+use demo::DemoArgs;
 
 /// Run an agent.
 #[derive(Clone, Debug, clap::Args)]
@@ -24,6 +27,9 @@ pub struct AgentArgs {
     /// with free ports if the default ones are in use
     #[arg(long)]
     pub dev: bool,
+
+    #[command(flatten)]
+    pub demo: DemoArgs,
 
     /// Listen address of the HTTP API; port 0 selects a free port [default: 127.0.0.1:7480]
     #[arg(long, value_name = "ADDR")]
@@ -89,7 +95,7 @@ pub struct AgentArgs {
 impl AgentArgs {
     /// The configuration: flags override environment variables, which override files.
     pub fn layers(&self) -> Layers {
-        let mut layers = Layers::new().dev(self.dev);
+        let mut layers = Layers::new().dev(self.dev).demo(self.demo.is_demo);
         for path in &self.config {
             layers = layers.path(path);
         }
@@ -156,6 +162,7 @@ impl AgentArgs {
 pub fn run(args: AgentArgs) -> anyhow::Result<ExitCode> {
     let layers = args.layers();
     let loaded = layers.load()?;
+    let demo = args.demo.demo(&loaded)?;
     let logging = Logging::install(&loaded.config.log).context("cannot initialize logging")?;
     loaded.log_warnings();
 
@@ -172,7 +179,7 @@ pub fn run(args: AgentArgs) -> anyhow::Result<ExitCode> {
         .enable_all()
         .build()
         .context("cannot start the runtime")?;
-    let result = runtime.block_on(serve(args.dev, layers, loaded, logging));
+    let result = runtime.block_on(serve(args.dev, demo, layers, loaded, logging));
     // The agent has already shut down everything that matters. Do not wait for threads that still read
     // old history for a disconnected client.
     runtime.shutdown_background();
@@ -181,6 +188,7 @@ pub fn run(args: AgentArgs) -> anyhow::Result<ExitCode> {
 
 async fn serve(
     dev: bool,
+    demo: Option<Demo>,
     layers: Layers,
     loaded: LoadedConfig,
     logging: Logging,
@@ -198,10 +206,19 @@ async fn serve(
     #[cfg(target_os = "linux")]
     crate::process::program_memory::keep_returning();
     let mut progress = std::pin::pin!(agent.startup_progress().fuse());
+    let (started, url) = (Instant::now(), banner::client_url(agent.listening()));
+    let demo = demo.inspect(|_| write_stdout(demo::FILLING));
+    let demo = futures_util::stream::iter(demo.map(|demo| agent.run_demo(demo)));
+    let mut demo = std::pin::pin!(demo.flatten().fuse());
     let mut running = std::pin::pin!(agent.run(shutdown, reload));
     loop {
         tokio::select! {
             ended = &mut running => return Ok(ended?),
+            Some(stored) = demo.next() => match stored {
+                Ok(events) => write_stdout(&demo::stored(events, started.elapsed(), &url)),
+                // The events that are stored remain worth a look.
+                Err(error) => eprintln!("the demo has stopped: {:#}", anyhow::Error::from(error)),
+            },
             Some(sentence) = progress.next() => {
                 // It can contain the names of other servers.
                 write_stdout(&format!("{}\n", printable(&sentence)));

@@ -1,0 +1,108 @@
+//! `tidings agent --dev --demo`.
+
+use std::path::Path;
+
+use serde_json::Value;
+use tidings_generator::incident;
+
+use crate::real_agent::{Agent, describe, eventually, output, tidings};
+
+const DEMO: [&str; 6] = [
+    "--dev",
+    "--http",
+    "127.0.0.1:0",
+    "--demo",
+    "--demo-events",
+    "2000",
+];
+
+/// Also returns the number of events that it has reported.
+fn filled_agent(data: &Path, flags: &[&str]) -> (Agent, u64) {
+    let agent = Agent::spawn(data, &[&DEMO, flags].concat()).unwrap();
+    let stored = eventually("the day to be stored", || {
+        assert!(
+            !agent.log().contains("the demo has stopped"),
+            "{}",
+            agent.log()
+        );
+        let printed = agent.printed();
+        let (_, rest) = printed.split_once("demo: stored ")?;
+        rest.split_once(' ')?.0.parse().ok()
+    });
+    (agent, stored)
+}
+
+fn refusal(flags: &[&str], variables: &[(&str, &str)]) -> String {
+    let mut command = tidings();
+    let result = output(
+        command
+            .arg("agent")
+            .args(flags)
+            .envs(variables.iter().copied()),
+    );
+    assert!(!result.status.success(), "{}", describe(&result));
+    String::from_utf8(result.stderr).unwrap()
+}
+
+#[test]
+fn demo_has_the_failure_its_cause_and_earlier_states() {
+    let data = tempfile::tempdir().unwrap();
+    let (agent, stored) = filled_agent(data.path(), &["--demo-until", "2026-03-04T12:00:00Z"]);
+    assert!((1_900..2_200).contains(&stored), "{stored}");
+    let ask = |args: &[&str]| agent.ok(&[args, &["--namespace", incident::NAMESPACE]].concat());
+
+    let failures = ask(&["history", "Allocation:checkout", "--severity", "error"]);
+    assert!(failures.contains("out of memory"), "{failures}");
+    assert!(failures.contains(incident::NODE), "{failures}");
+    let lines = ask(&["history", "TaskOutput:checkout", "--output", "json"]);
+    assert!(lines.contains(incident::LAST_LINE), "{lines}");
+
+    let memory_at = |time: &str| {
+        let entry = ask(&[
+            "state",
+            "get",
+            "Job",
+            incident::JOB,
+            "--at",
+            time,
+            "--output",
+            "json",
+        ]);
+        let entry: Value = serde_json::from_str(&entry).unwrap();
+        let task = &entry["Payload"]["Job"]["TaskGroups"][0]["Tasks"][0];
+        task["Resources"][incident::CHANGED_FIELD].clone()
+    };
+    assert_eq!(
+        memory_at("2026-03-04T11:39:59Z"),
+        incident::MEMORY_MB_BEFORE
+    );
+    assert_eq!(memory_at("2026-03-04T11:40:00Z"), incident::MEMORY_MB_AFTER);
+    let changed = ask(&["diff", "Job:checkout"]);
+    assert!(changed.contains(incident::CHANGED_FIELD), "{changed}");
+}
+
+#[test]
+fn live_demo_stops_cleanly() {
+    let data = tempfile::tempdir().unwrap();
+    filled_agent(data.path(), &[]).0.stop();
+}
+
+#[test]
+fn demo_refuses_every_timeline_that_is_not_new_and_its_own() {
+    let data = tempfile::tempdir().unwrap();
+    let folder = data.path().to_str().unwrap();
+    assert!(refusal(&["--demo", "--data-dir", folder], &[]).contains("--dev"));
+    let configured = refusal(&DEMO, &[("TIDINGS_NODE_DATA_DIR", folder)]);
+    assert!(configured.contains("node.data_dir"), "{configured}");
+    assert_eq!(data.path().read_dir().unwrap().count(), 0);
+
+    let real = Agent::start(data.path());
+    let peer = real.listen_address("peer");
+    let joined = refusal(&[&DEMO[..], &["--join", &peer]].concat(), &[]);
+    assert!(joined.contains("peers.join"), "{joined}");
+    let relayed = refusal(&DEMO, &[("TIDINGS_RELAY_SERVERS", &real.address)]);
+    assert!(relayed.contains("relay.servers"), "{relayed}");
+    real.stop();
+    let used = refusal(&[&DEMO[..], &["--data-dir", folder]].concat(), &[]);
+    assert!(used.contains("has the data of an agent"), "{used}");
+}
