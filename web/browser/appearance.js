@@ -10,6 +10,9 @@ const SIZES = [
   { width: 1280, height: 800 },
 ];
 
+/** The rules of axe whose results depend on colours, which are all that the dark scheme changes. */
+const COLOUR_RULES = { runOnly: ["color-contrast", "link-in-text-block"] };
+
 /** The path of a picture in `target/page/`. */
 export function picturePath(name) {
   const folder = process.env.TIDINGS_SHOTS ?? "../target/page";
@@ -24,22 +27,28 @@ export function redrawn(page) {
   );
 }
 
-/** Checks what the page shows, and leaves it wide and light. */
-export async function checkAppearance(page, view) {
+/** Checks what the page shows, and leaves it wide and light. `otherSizes` are checked too, without pictures. */
+export async function checkAppearance(page, view, otherSizes = []) {
   if (await page.evaluate(() => globalThis.axe === undefined)) await page.evaluate(`${AXE}; void 0`);
-  for (const { width, height } of SIZES) {
-    await page.setViewportSize({ width, height });
+  for (const size of [...otherSizes, ...SIZES]) {
+    await page.setViewportSize(size);
     for (const colorScheme of ["dark", "light"]) {
       await page.emulateMedia({ colorScheme, reducedMotion: "reduce" });
       await redrawn(page);
-      const name = `${view}-${width}-${colorScheme}`;
-      await page.screenshot({ path: picturePath(name) });
+      const name = `${view}-${size.width}-${colorScheme}`;
+      if (SIZES.includes(size)) await page.screenshot({ path: picturePath(name) });
       const isTooWide = () =>
         [document.documentElement, ...document.querySelectorAll(".detail, .object")].some(
           ({ scrollWidth, clientWidth }) => scrollWidth > clientWidth,
         );
       assert(!(await page.evaluate(isTooWide)), `${name} is too wide`);
-      const { violations } = await page.evaluate(() => globalThis.axe.run(document, { resultTypes: ["violations"] }));
+      const { violations } = await page.evaluate(
+        (rules) =>
+          globalThis.axe
+            .run(document, { resultTypes: ["violations"], ...rules })
+            .then(({ violations }) => ({ violations })),
+        colorScheme === "dark" ? COLOUR_RULES : {},
+      );
       const found = violations.flatMap(({ id, nodes }) =>
         nodes.slice(0, 3).map(({ html, failureSummary }) => `${id}: ${html} ${failureSummary}`),
       );

@@ -1,6 +1,6 @@
 // Shared by the tests: starts Chromium, opens the page and publishes events to a running agent.
 import assert from "node:assert/strict";
-import { accessSync, constants } from "node:fs";
+import { existsSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { delimiter, join } from "node:path";
 import { chromium } from "playwright-core";
@@ -18,20 +18,14 @@ export function requireEnv(name) {
   return value.replace(/\/$/, "");
 }
 
+/** Prefers the headless shell. It builds no browser window for each test, and needs less than half the CPU time. */
 function findChromium() {
   if (process.env.TIDINGS_CHROMIUM) return process.env.TIDINGS_CHROMIUM;
-  for (const folder of (process.env.PATH ?? "").split(delimiter)) {
-    for (const name of ["chromium", "chromium-browser", "google-chrome"]) {
-      const path = join(folder, name);
-      try {
-        accessSync(path, constants.X_OK);
-        return path;
-      } catch {
-        // Try the next one.
-      }
-    }
-  }
-  throw new Error("cannot find chromium in PATH: install it, or set TIDINGS_CHROMIUM to its path");
+  const folders = (process.env.PATH ?? "").split(delimiter);
+  const names = ["chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"];
+  const path = names.flatMap((name) => folders.map((folder) => join(folder, name))).find(existsSync);
+  assert(path, "cannot find chromium in PATH: install it, or set TIDINGS_CHROMIUM to its path");
+  return path;
 }
 
 /** Starts Chromium without its background requests. */

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 
+import { checkAppearance } from "./appearance.js";
 import {
   agent,
   isListed,
@@ -294,6 +295,7 @@ test("changes and alerts are on the chart also among only errors, and lead to th
   const alerts = chart.getByRole("toolbar", { name: "Alerts" });
   await alerts.locator('[tabindex="0"]').press("Enter");
   await alerts.getByRole("button", { name: /MemoryHigh.*for 12 min/ }).waitFor();
+  await checkAppearance(page, "alerts");
   for (const key of ["Tab", "Enter"]) await page.keyboard.press(key);
   await isOpen(page, /MemoryHigh/);
   await page.done();
@@ -336,7 +338,7 @@ test("the chart, the facets and the failures have only what a token may read", a
   await send("PUT", "/v1/policies/shop", {
     Rules: [{ Namespace: "shop", Topics: ["Allocation"], Permissions: ["read"] }],
   });
-  const { Secret } = await send("POST", "/v1/tokens", { Name: "shop", Policies: ["shop"] });
+  const { Secret } = await send("POST", "/v1/tokens", { Policies: ["shop"] });
   const page = await openPage(browser, "/", { at });
   await page.getByLabel("Token").fill(Secret);
   await page.keyboard.press("Enter");

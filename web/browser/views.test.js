@@ -1,11 +1,10 @@
 // The other views, the token dialog, and the accessibility and layout of every view.
 import assert from "node:assert/strict";
-import { mkdirSync, readFileSync } from "node:fs";
 import { createServer } from "node:http";
-import { createRequire } from "node:module";
 import { after, before, test } from "node:test";
 
-import { agent, launch, numberedEvents, openPage, publish, requireEnv, waitUntil } from "./harness.js";
+import { checkAppearance, redrawn } from "./appearance.js";
+import { agent, launch, numberedEvents, openPage, publish, requireEnv, showFilters, waitUntil } from "./harness.js";
 
 let browser;
 before(async () => {
@@ -220,13 +219,11 @@ test("every view is accessible at every width and in both colour schemes", async
   await new Promise((resolve) => receiver.listen(0, "127.0.0.1", resolve));
   await put("/v1/webhooks/sample", { Url: `http://127.0.0.1:${receiver.address().port}/events` });
   await publishSampleEvents();
-  const screenshots = process.env.TIDINGS_SHOTS ?? "../target/page";
-  mkdirSync(screenshots, { recursive: true });
-  const axe = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
   const topics = "topic=Allocation&topic=Volume&topic=Deploy&topic=Load&topic=Brick";
   const views = {
     timeline: `/?${topics}`,
     event: `/?${topics}`,
+    filters: "/?search=web&exclude=node=n2&facet=Payload.status",
     empty: "/?search=unheard-of&topic=Nothing",
     members: "/?view=members",
     servers: "/?view=servers",
@@ -240,39 +237,20 @@ test("every view is accessible at every width and in both colour schemes", async
       await page.getByRole("cell", { name: "503", exact: true }).first().click();
       await page.getByRole("region", { name: "Sent" }).getByRole("button", { name: "Copy JSON" }).waitFor();
     }
-    if (view === "timeline" || view === "event")
-      await page.locator(".chart path").first().waitFor({ state: "attached" });
-    else if (view === "empty") await page.getByRole("heading", { name: "No events match" }).waitFor();
+    if (view === "filters") await showFilters(page);
+    if (["timeline", "event", "filters"].includes(view)) {
+      await page.locator(".line").first().waitFor();
+      await page.locator("[aria-busy=true]").first().waitFor({ state: "detached" });
+    } else if (view === "empty") await page.getByRole("heading", { name: "No events match" }).waitFor();
     else await page.locator("main h1, main .entries li").first().waitFor();
     if (view === "event") {
       await page.locator(".line:visible").nth(4).click();
       await page.getByText(/There are no older events|Show older events/).waitFor();
     }
-    await page.evaluate(`${axe}; void 0`);
-    for (const width of [360, 800, 1440]) {
-      await page.setViewportSize({ width, height: width < 500 ? 740 : 860 });
-      for (const colorScheme of ["light", "dark"]) {
-        await page.emulateMedia({ colorScheme });
-        // Wait until the list has measured its lines and redrawn.
-        await page.evaluate(
-          () => new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(() => setTimeout(drawn, 50)))),
-        );
-        await page.screenshot({ path: `${screenshots}/${view}-${width}-${colorScheme}.png` });
-        assert(
-          await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth),
-          `${view} is wider than ${width}`,
-        );
-        const { violations } = await page.evaluate(() => globalThis.axe.run(document, { resultTypes: ["violations"] }));
-        const found = violations.map(
-          ({ id, nodes }) =>
-            `${id}: ${nodes
-              .slice(0, 3)
-              .map(({ html, failureSummary }) => `${html} ${failureSummary}`)
-              .join(" | ")}`,
-        );
-        assert.deepEqual(found, [], `${view}, ${width}, ${colorScheme}`);
-      }
-    }
+    await checkAppearance(page, view, [{ width: 800, height: 860 }]);
+    await page.setViewportSize({ width: 360, height: 740 });
+    await redrawn(page);
+    assert(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${view} is wider than 360`);
     await page.done();
   }
   await fetch(`${agent}/v1/webhooks/sample`, { method: "DELETE" });

@@ -28,16 +28,21 @@ pub fn install_packages(workspace: &Workspace, python: &Path) -> Result<PathBuf>
     Ok(node.node)
 }
 
-/// The browser for the tests of the page, from apt if it is missing.
+/// The browser for the tests of the page, from apt if it is missing. With the headless shell, the tests need less than
+/// half the CPU time, but not every distribution has it.
 fn find_chromium() -> Result<()> {
-    let works = || succeeds(Command::new("chromium").arg("--version"));
-    if !works() {
-        apt_install(&["chromium"])?;
-        if !works() {
-            bail!("`chromium` still does not run after chromium was installed");
+    let works = |program| succeeds(Command::new(program).arg("--version"));
+    for program in ["chromium-headless-shell", "chromium"] {
+        if works(program) {
+            return Ok(());
+        }
+        match apt_install(&[program]) {
+            Ok(()) if works(program) => return Ok(()),
+            Ok(()) => println!("`{program}` does not run after it was installed"),
+            Err(error) => println!("cannot install {program}: {error:#}"),
         }
     }
-    Ok(())
+    bail!("there is no Chromium that runs here");
 }
 
 /// Node.js, and the command that runs npm.

@@ -144,7 +144,7 @@ impl Tools {
         }
         tools.add(
             "node",
-            "sudo apt-get install chromium nodejs npm",
+            "sudo apt-get install chromium-headless-shell nodejs npm",
             page::install(workspace, &python),
         );
         if !is_root() {

@@ -31,12 +31,7 @@ describe("period", () => {
     const until = Date.parse("2026-11-22T12:00:00Z");
     expect(timeZoneName(new Date(until))).toBe("UTC+5:30");
     expect(new Date(periodOfRange(until - 80 * DAY, until).startMs).toISOString()).toMatch(/T18:30:00/);
-    expect(timeTicks(until - DAY, until, 4).map(({ label }) => label)).toEqual([
-      "18:00",
-      "2026-11-22",
-      "06:00",
-      "12:00",
-    ]);
+    expect(timeTicks(until - DAY, until, 4).map(({ label }) => label)).toEqual(["18:00", "Nov 22", "06:00", "12:00"]);
   });
 });
 

@@ -27,11 +27,13 @@ interface Props {
   alerts: Refreshed<Alerts>;
   /** What the chart covers: `in the whole history`. */
   scopeName: string;
+  /** The time that the user has gone to in the list. */
+  topMs: number | undefined;
   navigate: Navigate;
 }
 
 /** The exact number of events and of errors over time, with changes and alerts. */
-export function Chart({ api, filter, series: loaded, alerts, scopeName, navigate }: Props): JSX.Element {
+export function Chart({ api, filter, series: loaded, alerts, scopeName, topMs, navigate }: Props): JSX.Element {
   const series = loaded.body;
   const [selection, setSelection] = useState<Selection>();
   const lanes = useRef<HTMLDivElement>(null);
@@ -66,7 +68,9 @@ export function Chart({ api, filter, series: loaded, alerts, scopeName, navigate
   };
   const zoomOut = ({ startMs, stepMs, steps }: Period) =>
     showRange(startMs - steps * stepMs, startMs + 2 * steps * stepMs);
-  const problem = loaded.problem || alerts.problem;
+  const problem = loaded.problem
+    ? `${series ? "Outdated" : "No chart"}: ${loaded.problem}`
+    : alerts.problem && `Cannot load alerts: ${alerts.problem}`;
 
   return (
     <section class="chart" aria-label="Events over time" aria-busy={loaded.isStale || (!series && problem === "")}>
@@ -83,7 +87,7 @@ export function Chart({ api, filter, series: loaded, alerts, scopeName, navigate
             <span class="when faint">{when}</span>
           </>
         )}
-        {problem !== "" && <span class="when bad">{`${series ? "Outdated" : "No chart"}: ${problem}`}</span>}
+        {problem !== "" && <span class="when bad">{problem}</span>}
         {series && filter.from !== "" && (
           <button type="button" class="link" onClick={() => zoomOut(series.period)}>
             Zoom out
@@ -97,6 +101,7 @@ export function Chart({ api, filter, series: loaded, alerts, scopeName, navigate
             <ChangeMarkers api={api} filter={filter} series={series} width={width} navigate={navigate} />
             <Plot
               series={series}
+              topMs={topMs}
               selection={selection}
               description={`${numbers.join(", ")} ${when}`}
               onSelection={setSelection}

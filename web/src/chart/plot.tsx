@@ -13,6 +13,7 @@ export interface Selection {
 
 interface Props {
   series: Series;
+  topMs: number | undefined;
   selection: Selection | undefined;
   /** The selection and its numbers, for screen readers. */
   description: string;
@@ -22,8 +23,8 @@ interface Props {
 }
 
 /** The bars, in which the user selects steps with a mouse, a finger or the keyboard. */
-export function Plot({ series, selection, description, onSelection, onChoose }: Props): JSX.Element {
-  const { period, events, topMs } = series;
+export function Plot({ series, topMs, selection, description, onSelection, onChoose }: Props): JSX.Element {
+  const { period, events } = series;
   const pressed = useRef<{ step: number; isErrors: boolean } | undefined>(undefined);
   const clamp = (step: number) => Math.min(period.steps - 1, Math.max(0, step));
   const selectionAt = ({ currentTarget, clientX }: TargetedPointerEvent<HTMLElement>): Selection => {

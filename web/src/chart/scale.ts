@@ -9,18 +9,28 @@ export interface TimeTick {
   label: string;
 }
 
-/** At most `max` round times of the browser's zone between two times. Midnight is labelled with its date. */
+/** At most `max` round times of the browser's zone between two times. Midnight is labelled with its date, and January 1 with its year. */
 export function timeTicks(fromMs: number, untilMs: number, max: number): TimeTick[] {
   const between = (count: number) =>
     roundTimes(new Date(fromMs), new Date(untilMs), count).filter((time) => time.getMilliseconds() === 0);
   let times = between(max);
   // The count is only a hint for the library.
   for (let count = max - 1; times.length > max && count > 0; count--) times = between(count);
+  // Steps of two days begin anew in each month, so two ticks can be close together.
+  const gap = (at: number) => (at === 0 ? Infinity : +times[at]! - +times[at - 1]!);
+  const usualGap = (+times.at(-1)! - +times[0]!) / (times.length - 1) || 0;
   const hasSeconds = times.some((time) => time.getSeconds() > 0);
-  return times.slice(0, max).map((time) => {
-    const [date = "", clock = ""] = formatDateTime(time).split(" ");
-    return { ms: time.getTime(), label: clock === "00:00:00" ? date : clock.slice(0, hasSeconds ? 8 : 5) };
-  });
+  return times
+    .filter((_, at) => gap(at) > 0.7 * usualGap)
+    .slice(0, max)
+    .map((time) => ({ ms: time.getTime(), label: labelOf(time, hasSeconds) }));
+}
+
+function labelOf(time: Date, hasSeconds: boolean): string {
+  const clock = formatDateTime(time).slice(11);
+  if (clock !== "00:00:00") return clock.slice(0, hasSeconds ? 8 : 5);
+  const [, month, day, year] = time.toDateString().split(" ");
+  return month === "Jan" && day === "01" ? year! : `${month} ${Number(day)}`;
 }
 
 /** Round counts above zero for the lines of a scale, about `lines` of them. The last one is at least `highest`. */

@@ -69,14 +69,9 @@ export class Scope {
     }
     if (span === "all") return [Math.min((await this.timeOf("0", signal)) ?? until, until - HISTORY_MS_MIN), until];
     const length = SPAN_MINUTES[span] * MINUTE_MS;
-    const at = await this.timeOfTop(signal);
+    const at = await this.timeOf(this.at, signal);
     const end = at === undefined || at >= until - length ? until : at + length / 2;
     return [end - length, end];
-  }
-
-  /** The time at the top of the list, if the user has gone to one. */
-  timeOfTop(signal: AbortSignal): Promise<number | undefined> {
-    return this.timeOf(this.at, signal);
   }
 
   /** Must be called when the server has dropped old events, or has another timeline. */

@@ -13,8 +13,6 @@ export interface Series {
   events: Counts[];
   /** The number of changes in each step. */
   changes: number[];
-  /** The time at the top of the list, if the user has gone to one. */
-  topMs: number | undefined;
   /** Changes whenever the server has other events in the scope. */
   version: string;
 }
@@ -33,11 +31,7 @@ export function seriesLoader(api: Api, filter: Filter, scope: Scope): (signal: A
   let [earliest, latest] = [Infinity, -Infinity];
   return async (signal) => {
     const now = Date.now();
-    const [[from, until], bounds, topMs] = await Promise.all([
-      scope.extent(now, signal),
-      scope.bounds(now, signal),
-      scope.timeOfTop(signal),
-    ]);
+    const [[from, until], bounds] = await Promise.all([scope.extent(now, signal), scope.bounds(now, signal)]);
     const { oldest } = events;
     let period: Period;
     let hasOutliers: boolean;
@@ -60,7 +54,6 @@ export function seriesLoader(api: Api, filter: Filter, scope: Scope): (signal: A
       period,
       events: events.within(period),
       changes: changes.within(period).map(totalOf),
-      topMs,
       version: `${events.oldest} ${events.newest} ${bounds.since}`,
     };
   };

@@ -79,6 +79,7 @@ export class EventList {
 
   /** Schedules a redraw after the feed has changed. */
   update(): void {
+    this.element.ariaBusy = `${this.feed.status === "loading"}`;
     if (this.frame !== 0) return;
     if (this.rows !== this.feed.rows && this.element.isConnected) {
       // The user went to another part of the timeline: draw now, since the next animation frame would show it one

@@ -10,7 +10,7 @@ import type { Navigate } from "../navigation/route";
 import type { Filter } from "../query/filter";
 import { FilteredEvents } from "../query/filtered-events";
 import { truncate } from "../text/escape";
-import { formatDuration } from "../text/moment";
+import { formatDuration, formatMoment } from "../text/moment";
 
 /** Frames with errors that the page requests, and failures that it shows. */
 const FRAMES = 50;
@@ -34,6 +34,12 @@ export function latestFailures(errors: TimelineEvent[]): TimelineEvent[] {
     if (!newest.has(object)) newest.set(object, event);
   }
   return [...newest.values()].slice(0, FAILURES_MAX);
+}
+
+/** `5 min ago`. A publisher whose clock is far ahead has its time shown instead. */
+function formatAge(time: string): string {
+  const age = Date.now() - Date.parse(time);
+  return age < -60_000 ? formatMoment(time, new Date()) : `${formatDuration(age)} ago`;
 }
 
 /** What failed last, however many healthy events have followed. The list reports failed requests. */
@@ -63,7 +69,7 @@ export function Failures({ api, filter, scope, version, navigate }: Props): JSX.
             onClick={() => navigate({ event: eventRef(event) })}
           >
             <span class="namespace">{event.Namespace !== "" && `${truncate(event.Namespace, 24)} · `}</span>
-            {formatDuration(Date.now() - Date.parse(event.Time))} ago
+            {formatAge(event.Time)}
           </EventButton>
         ))}
       </ul>

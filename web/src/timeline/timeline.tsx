@@ -17,7 +17,7 @@ import { KeyHelp, useKeys } from "../navigation/keys";
 import type { Navigate, Route } from "../navigation/route";
 import { hasOnlyErrors, withOnlyErrors, withoutField } from "../query/choices";
 import { type Filter, NO_FILTER } from "../query/filter";
-import { timeZoneName } from "../text/moment";
+import { isIndex, timeZoneName } from "../text/moment";
 import { EmptyList } from "./empty";
 import { Failures } from "./failures";
 import { FilterBar } from "./filter-bar";
@@ -90,7 +90,11 @@ export function Timeline({ api, route, navigate }: Props): JSX.Element {
   useEffect(() => list.setOpen(event), [list, event]);
   useLayoutEffect(() => list.setFolded(isFolded), [list, isFolded]);
 
-  const scope = useMemo(() => new Scope(api, span, filter, at), [api, span, filter, at]);
+  // Only a span moves with the list. Otherwise, going to another time must not count everything again.
+  const { from, until } = filter;
+  const centre = span === "all" || from !== "" ? "" : at;
+  const scope = useMemo(() => new Scope(api, span, { from, until }, centre), [api, span, from, until, centre]);
+  const topTime = isIndex(at) ? feed.rows.at(feed.rows.endNumber - 1)?.event.Time : at;
   const series = useRefreshed(useMemo(() => seriesLoader(api, filter, scope), [api, filter, scope]));
   const version = () => series.body?.version ?? "";
   const alerts = useRefreshed(
@@ -140,7 +144,11 @@ export function Timeline({ api, route, navigate }: Props): JSX.Element {
           examples={() => feed.rows.events().slice(-EXAMPLES).reverse()}
         />
         <div class="results">
-          <Chart {...{ api, filter, series, alerts, navigate }} scopeName={scope.name} />
+          <Chart
+            {...{ api, filter, series, alerts, navigate }}
+            scopeName={scope.name}
+            topMs={topTime ? Date.parse(topTime) : undefined}
+          />
           {!isOnlyErrors && <Failures {...{ api, filter, scope, version, navigate }} />}
           <Status feed={feed} newer={feed.rows.endNumber - pausedAt.current} onToggle={toggle}>
             <span class="tools">
