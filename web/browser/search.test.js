@@ -54,8 +54,8 @@ test("an exact field accepts a topic in another case, and an empty list leads to
   const page = await openPage(browser, "/?topic=Release");
   await isLive(page);
   await showFilters(page);
-  await page.getByLabel("Topic", { exact: true }).fill("release");
-  await page.getByLabel("Key", { exact: true }).fill("exact");
+  await page.getByRole("search").getByLabel("Topic", { exact: true }).fill("release");
+  await page.getByRole("search").getByLabel("Key", { exact: true }).fill("exact");
   await page.keyboard.press("Enter");
   await page.getByRole("button", { name: "Search all events for Release exact" }).click();
   await isListed(page, "exactly");
@@ -121,7 +121,7 @@ test("lines show the server's sentence, severity and node, and filters find them
   await page.getByRole("definition").filter({ hasText: "web.app[0]" }).waitFor();
   await page.getByRole("button", { name: "Filter by affected node" }).click();
   await isListed(page, "a4,a1");
-  assert.equal(await page.getByLabel("Node", { exact: true }).inputValue(), "worker-1");
+  assert.equal(await page.getByRole("search").getByLabel("Node", { exact: true }).inputValue(), "worker-1");
   await page.getByLabel("Search", { exact: true }).fill("severity:error");
   await isListed(page, "a1");
   await page.done();

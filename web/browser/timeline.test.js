@@ -21,6 +21,26 @@ before(async () => {
 });
 after(() => browser?.close());
 
+/** Scrolls from the top of the list down to an event, a screen at a time. Returns the keys that were rendered. */
+async function keysDownTo(page, last) {
+  const found = await page.waitForFunction((last) => {
+    const list = document.querySelector(".list");
+    const lines = [...list.querySelectorAll(".line:not([hidden])")];
+    if (globalThis.found === undefined) {
+      globalThis.found = new Set();
+      list.scrollTo(0, 0);
+      return false;
+    }
+    // The list has not yet drawn this position.
+    const { top } = list.getBoundingClientRect();
+    if (!lines.some((line) => Math.abs(line.getBoundingClientRect().top - top) < line.offsetHeight)) return false;
+    for (const line of lines) globalThis.found.add(line.dataset.key);
+    list.scrollBy(0, list.clientHeight);
+    return globalThis.found.has(last) && [...globalThis.found];
+  }, last);
+  return new Set(await found.jsonValue());
+}
+
 test("new events appear at the top", async () => {
   await publish(numberedEvents("Live", 3));
   const page = await openPage(browser, "/?topic=Live");
@@ -42,18 +62,11 @@ test("paused list stays in place and loses no events", async () => {
   const seen = (await listedKeys(page)).slice(0, 10);
   await publish(numberedEvents("Held", 300, 51));
   await page.getByRole("button", { name: "300 new" }).waitFor();
-  const list = page.getByRole("listbox");
   const top = async () => (await topEvent(page)).key;
   assert.equal(await top(), seen[0]);
   await page.getByRole("button", { name: "300 new" }).click();
   await waitUntil("the newest event is visible", async () => (await top()) === "350");
-  // Scroll down through all events.
-  const found = new Set();
-  await waitUntil("every event was visible", async () => {
-    for (const key of await listedKeys(page)) found.add(key);
-    await list.evaluate((list) => list.scrollBy(0, list.clientHeight / 2));
-    return found.size === 350;
-  });
+  assert.equal((await keysDownTo(page, "1")).size, 350);
   await page.done();
 });
 
@@ -94,7 +107,7 @@ test("the URL contains the filter", async () => {
   const page = await openPage(browser);
   await showFilters(page);
   const enter = async (label, text) => {
-    await page.getByLabel(label, { exact: true }).fill(text);
+    await page.getByRole("search").getByLabel(label, { exact: true }).fill(text);
     await page.keyboard.press("Enter");
   };
   await enter("Topic", "Filtered");
@@ -113,7 +126,7 @@ test("the URL contains the filter", async () => {
   const other = await openPage(browser, address.pathname + address.search);
   await isLive(other);
   assert.deepEqual(await listedTypes(other), ["A"]);
-  assert.equal(await other.getByLabel("Node", { exact: true }).inputValue(), "n7");
+  assert.equal(await other.getByRole("search").getByLabel("Node", { exact: true }).inputValue(), "n7");
   await other.getByLabel("Expression", { exact: true }).fill("Payload.version >");
   await other.keyboard.press("Enter");
   // The error message of the server.
@@ -223,17 +236,7 @@ test("a time range is part of the URL and can be removed", async () => {
       .filter({ hasText: /^Complete$/ })
       .waitFor();
   await complete(page);
-  const all = async (page) => {
-    const found = new Set();
-    const list = page.getByRole("listbox");
-    await list.evaluate((list) => list.scrollTo(0, 0));
-    await waitUntil("the first event of the range was visible", async () => {
-      for (const key of await listedKeys(page)) found.add(Number(key));
-      await list.evaluate((list) => list.scrollBy(0, list.clientHeight / 2));
-      return found.has(301);
-    });
-    return found;
-  };
+  const all = async (page) => new Set([...(await keysDownTo(page, "301"))].map(Number));
   const found = await all(page);
   assert.deepEqual([found.size, Math.min(...found), Math.max(...found)], [300, 301, 600]);
   // Outside of the range.

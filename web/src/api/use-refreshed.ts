@@ -7,7 +7,9 @@ import type { Polled } from "./polling";
 const PAUSE_MS_MIN = 2000;
 /** The pause is also this many times as long as the last load, so that an open page uses little of the server's time. */
 const PAUSE_FACTOR = 10;
-const PAUSE_MS_MAX = 30_000;
+const PAUSE_MS_MAX = 300_000;
+/** The first load may have waited for the user's token, or have done work that later ones need not repeat. */
+const FIRST_PAUSE_MS_MAX = 10_000;
 /** How often the hook checks whether a load is due. */
 const CHECK_MS = 250;
 
@@ -25,6 +27,7 @@ export function useRefreshed<T>(load: (signal: AbortSignal) => Promise<T>, versi
   useEffect(() => {
     const abort = new AbortController();
     let timer = 0;
+    let pauseMax = FIRST_PAUSE_MS_MAX;
     /** The version when the last successful load began. */
     let loaded: unknown;
     const refresh = async () => {
@@ -39,7 +42,8 @@ export function useRefreshed<T>(load: (signal: AbortSignal) => Promise<T>, versi
         const problem = messageOf(error);
         setState((last) => ({ body: last.load === load ? last.body : undefined, problem, load }));
       }
-      const pause = Math.min(Math.max(PAUSE_MS_MIN, (performance.now() - began) * PAUSE_FACTOR), PAUSE_MS_MAX);
+      const pause = Math.min(Math.max(PAUSE_MS_MIN, (performance.now() - began) * PAUSE_FACTOR), pauseMax);
+      pauseMax = PAUSE_MS_MAX;
       if (!abort.signal.aborted) timer = window.setTimeout(check, pause);
     };
     const check = () => {

@@ -20,6 +20,10 @@ const VALUES_MAX = 200;
 /** Limit of the facets of payload fields, each of which makes the server read the events. */
 const PAYLOAD_FACETS_MAX = 8;
 
+/** The last request for a payload field. They are sent one at a time, since each can take long, and a browser has only six
+ * connections to a server. */
+let payloadRequest: Promise<Response> | undefined;
+
 interface Props {
   api: Api;
   filter: Filter;
@@ -58,7 +62,9 @@ function useFacets({ api, filter, scope, version }: Props, by: string): Refreshe
   const load = useCallback(
     async (signal: AbortSignal) => {
       const parameters = { ...(await scope.bounds(Date.now(), signal)), by, top: `${VALUES_MAX}` };
-      const response = await new FilteredEvents(api, filter).get("/v1/history/facets", parameters, signal);
+      const request = () => new FilteredEvents(api, filter).get("/v1/history/facets", parameters, signal);
+      if (by.startsWith("Payload.")) payloadRequest = Promise.allSettled([payloadRequest]).then(request);
+      const response = await (by.startsWith("Payload.") ? payloadRequest! : request());
       return (parseExact(await response.text()) as { Facets: FacetCounts[] }).Facets;
     },
     [api, filter, scope, by],

@@ -55,10 +55,10 @@ export function Failures({ api, filter, scope, version, navigate }: Props): JSX.
     },
     [api, filter, scope],
   );
-  const { body: failures = [] } = useRefreshed(load, version);
+  const { body: failures = [], isStale } = useRefreshed(load, version);
   if (failures.length === 0) return null;
   return (
-    <section class="failures" aria-labelledby="failures-title">
+    <section class="failures" aria-labelledby="failures-title" aria-busy={isStale}>
       <h2 id="failures-title">Latest failures</h2>
       <ul>
         {failures.map((event) => (
