@@ -193,7 +193,7 @@ test("similar events fold into one line with a count, and unfold by mouse and ke
   const running = (from, count) =>
     Array.from({ length: count }, (_, at) => allocation(`r${from + at}`, from + at, "running", "folded"));
   await publish([...running(0, 4), allocation("failed", 4, "failed", "folded"), ...running(5, 3)]);
-  const page = await openPage(browser, "/?namespace=folded");
+  const page = await openPage(browser, "/?topic=Allocation&namespace=folded");
   await isLive(page);
   await isListed(page, "r7,failed,r3");
   await publish(running(8, 2));

@@ -32,8 +32,9 @@ async function keysDownTo(page, last) {
       return false;
     }
     // The list has not yet drawn this position.
-    const { top } = list.getBoundingClientRect();
-    if (!lines.some((line) => Math.abs(line.getBoundingClientRect().top - top) < line.offsetHeight)) return false;
+    const { top, bottom } = list.getBoundingClientRect();
+    const isDrawn = (y) => lines.some((line) => Math.abs(line.getBoundingClientRect().top - y) <= line.offsetHeight);
+    if (!isDrawn(top) || !isDrawn(bottom - 1)) return false;
     for (const line of lines) globalThis.found.add(line.dataset.key);
     list.scrollBy(0, list.clientHeight);
     return globalThis.found.has(last) && [...globalThis.found];
