@@ -2,11 +2,15 @@ use std::time::Duration;
 
 use http::header::TRANSFER_ENCODING;
 use hyper::body::Incoming;
+use tidings_line_splitter::{Line, Lines};
 use tokio::time::timeout;
 
 use crate::client::next_chunk;
-use crate::lines::{Line, Lines};
-use crate::{Client, Error, Frame, LINE_BYTES_MAX};
+use crate::{Client, Error, Frame};
+
+/// Longest line of the event stream, in bytes. Nomad has no limit: one change can contain hundreds of allocations, and
+/// lines of several megabytes occur. The stream skips a longer line.
+pub const LINE_BYTES_MAX: usize = 64 << 20;
 
 /// How long a stream may be idle. Nomad sends a heartbeat every 30 s.
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
@@ -122,7 +126,7 @@ impl EventStream {
             return Ok(Some(first));
         }
         loop {
-            if let Some(line) = self.lines.next() {
+            if let Some(line) = self.lines.next_line() {
                 self.has_received = true;
                 let line = match line {
                     Line::Complete(line) => line,

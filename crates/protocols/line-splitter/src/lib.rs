@@ -1,13 +1,11 @@
+//! Splits a stream into lines, and skips those that are too long, so that one line cannot stop a watch.
+
 use bytes::{Bytes, BytesMut};
 use memchr::memchr;
 
-/// Longest line of the event stream, in bytes. Nomad has no limit: one change can contain hundreds of allocations, and
-/// lines of several megabytes occur. The stream skips a longer line.
-pub const LINE_BYTES_MAX: usize = 64 << 20;
-
 /// Splits the received data into lines.
 #[derive(Debug)]
-pub(crate) struct Lines {
+pub struct Lines {
     buffer: BytesMut,
     scanned: usize,
     max: usize,
@@ -17,7 +15,7 @@ pub(crate) struct Lines {
 
 /// A received line.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Line {
+pub enum Line {
     /// The line without its line feed.
     Complete(Bytes),
     /// The length of a line that exceeded the limit.
@@ -25,7 +23,8 @@ pub(crate) enum Line {
 }
 
 impl Lines {
-    pub(crate) fn new(max: usize) -> Lines {
+    /// `max` is the length of the longest line, in bytes.
+    pub fn new(max: usize) -> Lines {
         Lines {
             buffer: BytesMut::new(),
             scanned: 0,
@@ -34,12 +33,13 @@ impl Lines {
         }
     }
 
-    pub(crate) fn push(&mut self, chunk: &[u8]) {
+    /// Adds received data.
+    pub fn push(&mut self, chunk: &[u8]) {
         self.buffer.extend_from_slice(chunk);
     }
 
     /// The next line. Skips empty lines.
-    pub(crate) fn next(&mut self) -> Option<Line> {
+    pub fn next_line(&mut self) -> Option<Line> {
         while let Some(at) = memchr(b'\n', &self.buffer[self.scanned..]) {
             let mut line = self.buffer.split_to(self.scanned + at + 1);
             self.scanned = 0;
@@ -62,7 +62,7 @@ impl Lines {
     }
 
     /// The data after the last line feed.
-    pub(crate) fn rest(&self) -> &[u8] {
+    pub fn rest(&self) -> &[u8] {
         self.buffer.trim_ascii()
     }
 }
@@ -79,7 +79,7 @@ mod tests {
             let mut found = Vec::new();
             for chunk in text.chunks(size) {
                 lines.push(chunk);
-                while let Some(Line::Complete(line)) = lines.next() {
+                while let Some(Line::Complete(line)) = lines.next_line() {
                     found.push(line.trim_ascii().to_vec());
                 }
             }
@@ -96,7 +96,7 @@ mod tests {
             let mut found = Vec::new();
             for chunk in text.chunks(size) {
                 lines.push(chunk);
-                found.extend(std::iter::from_fn(|| lines.next()));
+                found.extend(std::iter::from_fn(|| lines.next_line()));
                 assert!(lines.rest().len() <= 4);
             }
             let complete = |text: &'static [u8]| Line::Complete(Bytes::from_static(text));
