@@ -92,8 +92,8 @@ fn targets(level: LogLevel) -> Targets {
         LogLevel::Debug => (Level::DEBUG, LevelFilter::INFO),
         LogLevel::Trace => (Level::TRACE, LevelFilter::DEBUG),
     };
-    // rskafka logs the details of each broken connection. The delivery logs the first failure, with its reason.
-    let kafka = match level {
+    // rskafka and kube log each broken connection. The delivery and the follower log the first failure, with its reason.
+    let clients = match level {
         LogLevel::Debug | LogLevel::Trace => others,
         _ => LevelFilter::OFF,
     };
@@ -105,7 +105,8 @@ fn targets(level: LogLevel) -> Targets {
     Targets::new()
         .with_default(others)
         .with_target("openraft", engine)
-        .with_target("rskafka", kafka)
+        .with_target("rskafka", clients)
+        .with_target("kube_client", clients)
         .with_target("tidings", ours)
 }
 
@@ -123,6 +124,7 @@ fn pool_targets() -> Targets {
     ];
     Targets::new()
         .with_default(LevelFilter::ERROR)
+        .with_target("kube_client", LevelFilter::OFF)
         .with_targets(ours)
 }
 
