@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use serde_json::value::RawValue;
-use tidings_event::{FrameView, Index, NewEvent, Timestamp};
+use tidings_event::{EventView, Index, NewEvent, Timestamp};
 
 use crate::model::{Kind, Model, Version};
 use crate::origin::RECONCILED;
@@ -49,6 +49,13 @@ pub enum ObjectState {
     Deleted(Bytes),
     /// It is missing in a list. The upstream did not report the deletion.
     DeletedSilently,
+    /// The change is about an object, but changes no entry.
+    Occurred {
+        /// The event's payload: a JSON object.
+        payload: Bytes,
+        /// When it happened. `None`: now.
+        time: Option<Timestamp>,
+    },
     /// There is no object and no event. Only the cursor moves.
     Bookmark,
 }
@@ -101,6 +108,11 @@ impl<M: Model> Change<M> {
         matches!(self.object, ObjectState::Bookmark)
     }
 
+    /// Whether it writes or deletes an entry of the state.
+    pub(crate) fn changes_entry(&self) -> bool {
+        !self.is_bookmark() && !matches!(self.object, ObjectState::Occurred { .. })
+    }
+
     /// When the change happened, if the object has that time. `previous` is the previous known version.
     pub fn time(&self, previous: Option<&M::Version>) -> Option<Timestamp> {
         let (ObjectState::Exists(payload), None) = (&self.object, self.undone) else {
@@ -112,7 +124,9 @@ impl<M: Model> Change<M> {
     /// Approximate memory use.
     pub(crate) fn bytes(&self) -> usize {
         let payload = match &self.object {
-            ObjectState::Exists(payload) | ObjectState::Deleted(payload) => payload.len(),
+            ObjectState::Exists(payload)
+            | ObjectState::Deleted(payload)
+            | ObjectState::Occurred { payload, .. } => payload.len(),
             ObjectState::DeletedSilently | ObjectState::Bookmark => 0,
         };
         payload + self.key.len() + 256
@@ -120,18 +134,16 @@ impl<M: Model> Change<M> {
 
     /// Creates the event for the timeline. `previous` is the current entry. `None` if the payload is not UTF-8, or if
     /// a silent deletion has no previous entry.
-    pub(crate) fn to_event<'a>(
-        &'a self,
-        previous: Option<&'a FrameView<'a>>,
-    ) -> Option<NewEvent<'a>> {
-        let previous = previous.and_then(|frame| frame.events().first());
+    pub(crate) fn to_event<'a>(&'a self, previous: Option<&EventView<'a>>) -> Option<NewEvent<'a>> {
         let version = serde_json::to_string(&self.version).ok()?;
         let mut marks = vec![format!("{{\"{}\":{version}", M::VERSION_FIELD)];
         if self.position.is_none() {
             marks.push(RECONCILED.to_owned());
         }
         let fields = match &self.object {
-            ObjectState::Exists(payload) | ObjectState::Deleted(payload) => {
+            ObjectState::Exists(payload)
+            | ObjectState::Deleted(payload)
+            | ObjectState::Occurred { payload, .. } => {
                 let payload = std::str::from_utf8(payload).ok()?.trim();
                 // `null` becomes an object without further fields.
                 Cow::Borrowed(payload.strip_prefix('{').unwrap_or("}").trim_start())
@@ -172,6 +184,10 @@ impl<M: Model> Change<M> {
         let note = Bytes::from(format!("{{\"TooLarge\":{bytes}}}"));
         let object = match self.object {
             ObjectState::Exists(_) => ObjectState::Exists(note),
+            ObjectState::Occurred { time, .. } => ObjectState::Occurred {
+                payload: note,
+                time,
+            },
             _ => ObjectState::Deleted(note),
         };
         Change {

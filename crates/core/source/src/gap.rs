@@ -8,6 +8,7 @@ use serde_json::json;
 use serde_json::value::to_raw_value;
 use tidings_event::{NewEvent, Timestamp};
 
+use crate::gap_reason::GapReason;
 use crate::model::Model;
 use crate::scope::{ALL, Scope};
 
@@ -29,60 +30,6 @@ impl Part {
     /// Empty for objects without a namespace.
     pub fn namespace(&self) -> &str {
         self.0.split_once('/').map_or("", |(_, name)| name)
-    }
-}
-
-/// Why events may have been missed. If gaps coincide, the first of their reasons is reported.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum GapReason {
-    /// The cluster was recreated.
-    IndexesRestarted,
-    /// The cluster returned to an earlier state.
-    SnapshotRestored,
-    /// No server followed the cluster.
-    FollowerAway,
-    /// The token was not allowed to watch.
-    PermissionDenied,
-    /// The watch ended, and could not continue at its position.
-    StreamInterrupted,
-    /// A message exceeded the size limit.
-    FrameTooLarge,
-    /// The watch gained a namespace or a topic.
-    StreamExtended,
-    /// A comparison overtook the watch.
-    StreamLate,
-}
-
-impl GapReason {
-    fn message(self, name: &str) -> String {
-        match self {
-            GapReason::IndexesRestarted => format!(
-                "{name}'s indexes restarted, because the cluster was recreated or restored from a snapshot."
-            ),
-            GapReason::SnapshotRestored => {
-                format!("{name} was restored from a snapshot, which undid changes without events.")
-            }
-            GapReason::FollowerAway => format!(
-                "No tidings server followed {name}, and {name} no longer has the events of that time."
-            ),
-            GapReason::PermissionDenied => {
-                format!("{name} did not let the token read the events, and no longer has them.")
-            }
-            GapReason::StreamInterrupted => format!(
-                "The event stream was interrupted, and {name}'s buffer overran or was emptied before it continued."
-            ),
-            GapReason::FrameTooLarge => {
-                format!("A frame of {name}'s event stream exceeded the size limit.")
-            }
-            GapReason::StreamExtended => format!(
-                "A namespace or topic became readable, and {name} no longer has its earlier events."
-            ),
-            GapReason::StreamLate => {
-                "The event stream delivered changes only after a comparison had stored newer ones."
-                    .to_owned()
-            }
-        }
     }
 }
 
@@ -151,11 +98,12 @@ impl Gap {
 
     /// The event that reports the gap.
     pub(crate) fn to_event<M: Model>(&self, scope: &Scope) -> NewEvent<'static> {
+        let message = M::gap_message(self.reason);
         let mut fields = json!({
             "Source": M::ID,
             "To": self.to,
             "Reason": self.reason,
-            "Message": self.reason.message(M::NAME),
+            "Message": message.map_or_else(|| self.reason.message(M::NAME), str::to_owned),
         });
         if let Some(to_index) = self.to_index {
             fields["FromIndex"] = json!(self.from_index);

@@ -25,6 +25,7 @@ mod config;
 mod cursor;
 mod follower;
 mod gap;
+mod gap_reason;
 mod instances;
 mod leader_loop;
 mod listing;
@@ -42,7 +43,8 @@ pub use follower::{
     Comparison, Continuity, Differences, Follower, FollowerState, GROUP_BYTES_MAX, KnownChange,
     Tracker, WatchState,
 };
-pub use gap::{Gap, GapReason, Part};
+pub use gap::{Gap, Part};
+pub use gap_reason::GapReason;
 pub use instances::Instances;
 pub use leader_loop::{ProposalResult, Proposer, run_proposer};
 pub use listing::{ListedObject, Listing, Listings, MissedObject, UpstreamError};

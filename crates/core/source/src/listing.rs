@@ -1,6 +1,7 @@
 //! What a source has listed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
 
 use bytes::Bytes;
 use tidings_event::Index;
@@ -37,6 +38,8 @@ pub struct Listing<M: Model> {
     pub all_namespaces: Option<M::Version>,
     /// The objects by namespace in the upstream, and key.
     pub objects: BTreeMap<(String, String), ListedObject<M>>,
+    /// Hashes of the names of further objects, whose pages are stored already. A collision only hides a deletion.
+    paged_names: BTreeSet<u64>,
 }
 
 impl<M: Model> Listing<M> {
@@ -47,15 +50,29 @@ impl<M: Model> Listing<M> {
             namespaces: BTreeMap::new(),
             all_namespaces: None,
             objects: BTreeMap::new(),
+            paged_names: BTreeSet::new(),
         }
+    }
+
+    /// Records that an object exists, with a tenth of the memory of an item of `objects`.
+    pub(crate) fn add_name(&mut self, namespace: &str, key: &str) {
+        self.paged_names.insert(hash_of_name(namespace, key));
     }
 
     /// The version of the list, if it proves that this object was deleted.
     pub(crate) fn deleted_at(&self, namespace: &str, key: &str) -> Option<&M::Version> {
         let version = self.namespaces.get(namespace);
         let name = (namespace.to_owned(), key.to_owned());
-        (version.or(self.all_namespaces.as_ref())).filter(|_| !self.objects.contains_key(&name))
+        let is_listed = self.objects.contains_key(&name)
+            || self.paged_names.contains(&hash_of_name(namespace, key));
+        (version.or(self.all_namespaces.as_ref())).filter(|_| !is_listed)
     }
+}
+
+fn hash_of_name(namespace: &str, key: &str) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    (namespace, key).hash(&mut hasher);
+    hasher.finish()
 }
 
 /// An object in a list. The default is an object that exists, and whose entry must not be changed.

@@ -4,6 +4,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tidings_event::Timestamp;
 
+use crate::gap_reason::GapReason;
+
 /// The data of an upstream. Implement it for an empty struct.
 pub trait Model: Clone + Debug + Default + PartialEq + Send + Sync + 'static {
     /// The upstream's name in messages, and that of its section in `/v1/status`, such as `Nomad`.
@@ -12,6 +14,8 @@ pub trait Model: Clone + Debug + Default + PartialEq + Send + Sync + 'static {
     const ID: &'static str;
     /// The first field of each payload, which has the version. Stored: never change it.
     const VERSION_FIELD: &'static str;
+    /// Size at which the follower's queue is full, in bytes. Then it reads nothing, and the upstream buffers its changes.
+    const QUEUE_BYTES_MAX: usize = 32 << 20;
 
     /// The version of an object, or of a list.
     type Version: Version;
@@ -32,12 +36,18 @@ pub trait Model: Clone + Debug + Default + PartialEq + Send + Sync + 'static {
     ) -> Option<Timestamp> {
         None
     }
+
+    /// The `Message` of a gap in the upstream's own terms. `None`: the general one.
+    fn gap_message(_reason: GapReason) -> Option<&'static str> {
+        None
+    }
 }
 
 /// The version of an object. A `u64` is an index, and a `String` is opaque.
 ///
 /// A follower cannot tell whether a list or an event is newer if their versions are opaque. Such a source must close
-/// the watch of a kind while it lists that kind, and continue at the version of the list.
+/// the watch of a kind while it lists that kind, and continue at the version of the list. An opaque version may be a
+/// digest of the stored fields, so that a list finds no change in an object whose other fields have changed.
 pub trait Version:
     Clone + Debug + PartialEq + Serialize + DeserializeOwned + Send + Sync + 'static
 {

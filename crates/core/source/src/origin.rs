@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidings_event::{FrameView, NamespaceSet};
+use tidings_event::{EventView, FrameView, NamespaceSet};
 use tidings_timeline::{Entry, StateView};
 
 use crate::model::{Kind, Model};
@@ -25,7 +25,11 @@ impl<M: Model> Origin<M> {
     pub(crate) fn of(entry: &Entry) -> Option<Origin<M>> {
         let line = entry.line();
         let frame = FrameView::parse(&line).ok()?;
-        let event = frame.events().first()?;
+        Origin::of_event(frame.events().first()?)
+    }
+
+    /// The origin of an entry with this event.
+    pub(crate) fn of_event(event: &EventView<'_>) -> Option<Origin<M>> {
         (event.source() == M::ID).then_some(())?;
         let field = event.payload().strip_prefix("{\"")?;
         let rest = field.strip_prefix(M::VERSION_FIELD)?.strip_prefix("\":")?;

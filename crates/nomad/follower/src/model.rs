@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use tidings_event::{FrameView, Timestamp};
-use tidings_source::{Model, Origin};
+use tidings_source::{GapReason, Model, Origin};
 use tidings_timeline::Entry;
 
 use crate::object_kind::ObjectKind;
@@ -35,6 +35,19 @@ impl Model for Nomad {
             _ => version.status_updated_at.saturating_mul(1_000_000),
         };
         (micros > 0).then(|| Timestamp::from_unix_micros(micros))
+    }
+
+    fn gap_message(reason: GapReason) -> Option<&'static str> {
+        Some(match reason {
+            GapReason::IndexesRestarted => {
+                "Nomad's indexes restarted, because the cluster was recreated or restored from a snapshot."
+            }
+            GapReason::StreamInterrupted => {
+                "The event stream was interrupted, and Nomad's buffer overran or was emptied before it continued."
+            }
+            GapReason::FrameTooLarge => "A frame of Nomad's event stream exceeded the size limit.",
+            _ => return None,
+        })
     }
 }
 

@@ -77,15 +77,11 @@ fn service_list(index: u64, modify_index: u64) -> Vec<Listing<Nomad>> {
         create_index: 0,
         json: Some(Bytes::from_static(SERVICE)),
     };
-    vec![Listing {
-        kind: OBJECT_KINDS
-            .iter()
-            .find(|kind| kind.topic == "Service")
-            .unwrap(),
-        all_namespaces: None,
-        namespaces: [("default".to_owned(), index)].into(),
-        objects: [(("default".to_owned(), "s-1".to_owned()), listed)].into(),
-    }]
+    let kind = OBJECT_KINDS.iter().find(|kind| kind.topic == "Service");
+    let mut list = Listing::new(kind.unwrap());
+    list.namespaces = [("default".to_owned(), index)].into();
+    list.objects = [(("default".to_owned(), "s-1".to_owned()), listed)].into();
+    vec![list]
 }
 
 #[test]

@@ -19,7 +19,7 @@ impl<M: Model> FollowerState<M> {
     pub(super) fn queued(&self) -> Queued<M> {
         let proposed = self.proposed.iter().map(|(change, _)| change);
         let changes = proposed.chain(self.queue.streamed());
-        let changes = changes.filter(|it| !it.is_bookmark());
+        let changes = changes.filter(|it| it.changes_entry());
         changes.map(|it| (it.name(), it.version.clone())).collect()
     }
 
@@ -65,7 +65,7 @@ impl<M: Model> FollowerState<M> {
         }
         deletions.sort_by_key(Change::index);
         for ((topic, namespace, key), version) in queued {
-            if let Some(list) = lists.iter().find(|list| list.kind.topic() == topic) {
+            for list in lists.iter().filter(|list| list.kind.topic() == topic) {
                 let stored_at = None;
                 let known = KnownChange { version, stored_at };
                 deletions.extend(deletion(list, namespace, key, known));
@@ -94,7 +94,9 @@ impl<M: Model> FollowerState<M> {
                 let entry = state.entry(&name.0, &name.1, key);
                 let known = entry.and_then(|it| Origin::<M>::current(it, self.cursor.reset_index));
                 let is_stored = known.is_some_and(|known| known.version.includes(version));
-                if (is_stored && undone.is_none())
+                // A queued change replaces the stored version, to which an object can return if versions are digests.
+                let is_replaced = version.index().is_none() && queued.contains_key(&name);
+                if (is_stored && !is_replaced && undone.is_none())
                     || queued.get(&name).is_some_and(|it| it.includes(version))
                 {
                     continue;

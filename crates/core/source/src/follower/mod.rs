@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tidings_event::{EventError, FrameView, Index, Limits, Timestamp};
+use tidings_event::{EventError, EventView, FrameView, Index, Limits, Timestamp};
 use tidings_timeline::{
     CommandGroup, Entry, EntryChange, Outcome, RecordChange, Rejection, Stamper, StateView,
 };
@@ -188,6 +188,7 @@ impl<M: Model, T: Tracker<M>> Follower<M, T> {
         if self.proposal.is_some() {
             return None;
         }
+        self.tracker.on_tick(&mut self.state, state, stamper.time());
         let record = self.state.scope.cursor_record(M::ID);
         let (recorded, version) = Cursor::<M>::read(state, &record);
         if version != self.record_version && recorded.follower_id != self.state.cursor.follower_id {
@@ -218,14 +219,15 @@ impl<M: Model, T: Tracker<M>> Follower<M, T> {
         // A group changes each entry once: a command is conditional on the entry's current version.
         let mut names = BTreeSet::new();
         let mut changes = Vec::new();
-        while group.len() < CHANGES_MAX
-            && group.bytes_len() < GROUP_BYTES_MAX
-            && let Some(change) = self.state.queue.pop_if(|it| {
-                it.index().unwrap_or(0) < end && (it.is_bookmark() || names.insert(it.name()))
-            })
-        {
+        while let Some(mut change) = self.state.queue.pop_if(|it| {
+            let has_room = group.len() < CHANGES_MAX && group.bytes_len() < GROUP_BYTES_MAX;
+            // A bookmark is stored together with the change before it, also in a full group.
+            it.index().unwrap_or(0) < end
+                && (it.is_bookmark()
+                    || (has_room && (!it.changes_entry() || names.insert(it.name()))))
+        }) {
             let has_command =
-                !change.is_bookmark() && self.push(&change, state, stamper, limits, &mut group);
+                !change.is_bookmark() && self.push(&mut change, state, stamper, limits, &mut group);
             changes.push((change, has_command));
         }
         let is_unsaved = std::mem::take(&mut self.state.is_cursor_unsaved) || proposal.has_record;
@@ -279,7 +281,7 @@ impl<M: Model, T: Tracker<M>> Follower<M, T> {
     /// Adds the command for a change, unless the timeline has the change already. Returns whether it did.
     fn push(
         &mut self,
-        change: &Change<M>,
+        change: &mut Change<M>,
         state: &StateView,
         stamper: &mut Stamper,
         limits: &Limits,
@@ -287,7 +289,13 @@ impl<M: Model, T: Tracker<M>> Follower<M, T> {
     ) -> bool {
         let follower = &mut self.state;
         let entry = state.entry(&change.topic, &change.namespace, &change.key);
-        let known = entry.and_then(|entry| Origin::current(entry, follower.cursor.reset_index));
+        let entry = entry.filter(|_| change.changes_entry()).map(|it| &**it);
+        let line = entry.map(Entry::line);
+        let frame = line.as_ref().and_then(|line| FrameView::parse(line).ok());
+        let previous = frame.as_ref().and_then(|frame| frame.events().first());
+        let is_current =
+            entry.is_some_and(|it| it.modify_index.get() > follower.cursor.reset_index);
+        let known = previous.filter(|_| is_current).and_then(Origin::of_event);
         let replaces = change.undone.is_some() && change.undone == entry.map(|it| it.modify_index);
         if !replaces && follower.is_known(change, entry.is_some(), known.as_ref()) {
             follower.status.update(|it| it.repeated += 1);
@@ -296,13 +304,19 @@ impl<M: Model, T: Tracker<M>> Follower<M, T> {
             }
             return false;
         }
-        let time = match change.position {
-            Some(_) => None,
-            None => change.time(known.as_ref().map(|known| &known.version)),
+        let payload = known.as_ref().and(previous).map(EventView::payload);
+        if !self.tracker.refine(change, payload) {
+            follower.status.update(|it| it.repeated += 1);
+            return false;
+        }
+        let time = match (&change.object, &change.position) {
+            (ObjectState::Occurred { time, .. }, _) => *time,
+            (_, Some(_)) => None,
+            (_, None) => change.time(known.as_ref().map(|known| &known.version)),
         };
         // The upstream's clock may be ahead.
         let time = time.filter(|time| *time < stamper.time());
-        let pushed = push_change(change, time, entry.map(|it| &**it), stamper, limits, group);
+        let pushed = push_change(change, time, previous, stamper, limits, group);
         let pushed = match pushed {
             Err(EventError::EventTooLarge { bytes, limit }) => {
                 warn!(
@@ -315,7 +329,7 @@ impl<M: Model, T: Tracker<M>> Follower<M, T> {
                 );
                 follower.status.update(|it| it.too_large += 1);
                 let short = change.without_object(bytes);
-                push_change(&short, time, entry.map(|it| &**it), stamper, limits, group)
+                push_change(&short, time, previous, stamper, limits, group)
             }
             pushed => pushed,
         };
@@ -389,24 +403,23 @@ impl<M: Model, T: Tracker<M>> Follower<M, T> {
 fn push_change<M: Model>(
     change: &Change<M>,
     time: Option<Timestamp>,
-    entry: Option<&Entry>,
+    previous: Option<&EventView<'_>>,
     stamper: &mut Stamper,
     limits: &Limits,
     group: &mut CommandGroup,
 ) -> Result<(), EventError> {
-    let line = entry.map(Entry::line);
-    let previous = line.as_ref().and_then(|line| FrameView::parse(line).ok());
-    let Some(mut event) = change.to_event(previous.as_ref()) else {
+    let Some(mut event) = change.to_event(previous) else {
         return Err(EventError::NoEvents);
     };
     event.time = time;
-    if event.key.is_empty() || (entry.is_none() && matches!(change.object, ObjectState::Deleted(_)))
-    {
+    let is_unknown_deletion =
+        previous.is_none() && matches!(change.object, ObjectState::Deleted(_));
+    if event.key.is_empty() || is_unknown_deletion || !change.changes_entry() {
         // There is no entry to change, but the timeline must have the event.
         return group.publish(&[event], stamper, limits);
     }
     let entry_change = EntryChange {
-        cas: Some(entry.map_or(Index::ZERO, |entry| entry.modify_index)),
+        cas: Some(previous.map_or(Index::ZERO, EventView::index)),
         event: &event,
     };
     match change.object {

@@ -3,9 +3,6 @@ use std::collections::VecDeque;
 use crate::change::Change;
 use crate::model::Model;
 
-/// Size at which the queue is full, in bytes. Then the stream is not read, and the upstream buffers the events.
-const QUEUE_BYTES_MAX: usize = 32 << 20;
-
 /// Changes that wait for a proposal. Merges those of the stream and those of a comparison by their index.
 #[derive(Debug, Default)]
 pub(crate) struct ChangeQueue<M: Model> {
@@ -17,7 +14,7 @@ pub(crate) struct ChangeQueue<M: Model> {
 
 impl<M: Model> ChangeQueue<M> {
     pub(crate) fn is_full(&self) -> bool {
-        self.bytes >= QUEUE_BYTES_MAX
+        self.bytes >= M::QUEUE_BYTES_MAX
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -6,7 +6,7 @@ use tracing::warn;
 use super::queue::ChangeQueue;
 use crate::change::{Change, ObjectName, ObjectState};
 use crate::cursor::Cursor;
-use crate::gap::Gap;
+use crate::gap::{Gap, Part};
 use crate::model::{Model, Version};
 use crate::origin::Origin;
 use crate::scope::Scope;
@@ -96,6 +96,15 @@ impl<M: Model> FollowerState<M> {
         gap
     }
 
+    /// Removes one part from the suspected gaps, because a list has shown that it lacks nothing.
+    pub fn dismiss_gap(&mut self, part: &Part) {
+        self.cursor.gaps.retain_mut(|gap| {
+            let had_part = gap.parts.remove(part);
+            self.is_cursor_unsaved |= had_part;
+            !(had_part && gap.parts.is_empty())
+        });
+    }
+
     /// Stores an event `GapDetected` before the queued changes.
     pub fn report(&mut self, gap: Gap) {
         warn!(
@@ -132,7 +141,7 @@ impl<M: Model> FollowerState<M> {
     /// Remembers a stored change if it is a deletion, so that an older version does not restore the object.
     pub(super) fn remember_deletion(&mut self, change: Change<M>) {
         let deleted = match change.object {
-            ObjectState::Exists(_) | ObjectState::Bookmark => return,
+            ObjectState::Exists(_) | ObjectState::Occurred { .. } | ObjectState::Bookmark => return,
             ObjectState::Deleted(_) => &mut self.deleted,
             ObjectState::DeletedSilently => &mut self.silently_deleted,
         };

@@ -27,6 +27,16 @@ pub trait Tracker<M: Model>: Send + Sync + Sized + 'static {
         now: Timestamp,
     ) -> Option<WatchState>;
 
+    /// Queues the changes that were held back until `now`. Runs before each proposal, and four times a second while
+    /// none is pending.
+    fn on_tick(&mut self, _follower: &mut FollowerState<M>, _state: &StateView, _now: Timestamp) {}
+
+    /// Completes a change just before it is proposed, such as with a type that depends on `previous`, the payload of its
+    /// entry. Returns whether to store it. Runs again if the proposal fails.
+    fn refine(&mut self, _change: &mut Change<M>, _previous: Option<&str>) -> bool {
+        true
+    }
+
     /// Moves `progress` past a change. Returns whether that is the latest change so far.
     fn advance(&self, progress: &mut M::Progress, position: &M::Position) -> bool;
 

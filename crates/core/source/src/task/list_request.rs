@@ -48,12 +48,11 @@ impl<M: Model> ListRequest<M> {
         listing: &mut Listing<M>,
         objects: BTreeMap<(String, String), ListedObject<M>>,
     ) {
-        let names = objects.keys().cloned();
-        (listing.objects).extend(names.map(|name| (name, ListedObject::default())));
-        let page = Listing {
-            objects,
-            ..Listing::new(listing.kind.clone())
-        };
+        for (namespace, key) in objects.keys() {
+            listing.add_name(namespace, key);
+        }
+        let mut page = Listing::new(listing.kind.clone());
+        page.objects = objects;
         let (queued, is_queued) = oneshot::channel();
         // These fail only if the follower has stopped, which ends this request too.
         let _ = self.pages.send((page, queued)).await;
