@@ -1,0 +1,274 @@
+//! A compiled mapping, and how it chooses the rules for a body.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use http::HeaderName;
+use tidings_event::Limits;
+
+use crate::authentication::Authentication;
+use crate::body::{self, BodyFormat};
+use crate::error::{MapError, MappingError};
+use crate::expression::{Problem, Scope, Value, with_parser_stack};
+use crate::file::{MappingFile, RuleFile};
+use crate::mapped_event::{Delivery, MappedEvent};
+use crate::rule::{FieldCompiler, Rule};
+use crate::template::{Alternatives, Template};
+use crate::text::identifier;
+
+/// Headers that can have credentials with any mapping.
+const SECRET_HEADERS: [&str; 5] = [
+    "authorization",
+    "cookie",
+    "proxy-authorization",
+    "x-gitlab-token",
+    "x-nomad-token",
+];
+
+/// Turns the bodies of one sender into events. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Mapping(Arc<Compiled>);
+
+#[derive(Debug)]
+struct Compiled {
+    text: String,
+    description: String,
+    format: BodyFormat,
+    json_field: Option<String>,
+    setup: Option<String>,
+    is_secret_from_sender: bool,
+    authentication: Vec<Authentication>,
+    variables: Vec<Alternatives>,
+    rules: Vec<Rule>,
+}
+
+impl Mapping {
+    /// Parses and checks the text of a mapping. That takes milliseconds.
+    ///
+    /// # Errors
+    /// The first field that is invalid.
+    pub fn parse(text: &str) -> Result<Mapping, MappingError> {
+        let compiled =
+            with_parser_stack(|| Compiled::parse(text)).ok_or_else(|| MappingError::Field {
+                field: "the mapping".to_owned(),
+                cause: "the thread of the parser failed; try again".to_owned(),
+            })?;
+        Ok(Mapping(Arc::new(compiled?)))
+    }
+
+    /// The source text.
+    pub fn text(&self) -> &str {
+        &self.0.text
+    }
+
+    /// One line about the sender; may be empty.
+    pub fn description(&self) -> &str {
+        &self.0.description
+    }
+
+    /// The schemes of which a request must pass one. Never empty.
+    pub fn authentication(&self) -> &[Authentication] {
+        &self.0.authentication
+    }
+
+    /// Whether the sender creates the secret, so that the user has to provide it.
+    pub fn is_secret_from_sender(&self) -> bool {
+        self.0.is_secret_from_sender
+    }
+
+    /// The lines for the sender's configuration. Explanations are comments that begin with `#`.
+    pub fn setup(&self, inbox: &str, url: &str, secret: &str) -> String {
+        let default = || default_setup(&self.0.authentication[0]);
+        let setup = self.0.setup.clone().unwrap_or_else(default);
+        setup
+            .replace("${inbox}", inbox)
+            .replace("${url}", url)
+            .replace("${secret}", secret)
+    }
+
+    /// The topics that do not depend on the body, sorted.
+    pub fn topics(&self) -> Vec<&str> {
+        literal_topics(self.0.rules.iter())
+    }
+
+    /// Those of [`Mapping::topics`] whose events change entries of the state.
+    pub fn state_topics(&self) -> Vec<&str> {
+        literal_topics(self.0.rules.iter().filter(|rule| rule.state.is_some()))
+    }
+
+    /// Whether a header can have a credential. It must not be stored, and expressions cannot read it.
+    pub fn is_secret_header(&self, name: &str) -> bool {
+        let schemes = self.0.authentication.iter();
+        let mut names = schemes
+            .map(Authentication::credential_header)
+            .chain(SECRET_HEADERS);
+        names.any(|secret| secret.eq_ignore_ascii_case(name))
+    }
+
+    /// The events of a delivery; none if a rule ignores it.
+    ///
+    /// # Errors
+    /// If the body cannot be decoded, no rule applies, or any of its events is invalid.
+    pub fn map(
+        &self,
+        delivery: &Delivery<'_>,
+        limits: &Limits,
+    ) -> Result<Vec<MappedEvent>, MapError> {
+        let json = body::decode(delivery, self.0.format, self.0.json_field.as_deref())?;
+        let mut scope = self.scope(delivery, &json);
+        let mut events = Vec::new();
+        let (mut has_applied, mut missing) = (false, None);
+        for (at, rule) in self.0.rules.iter().enumerate() {
+            let place = || format!("event {}", at + 1);
+            match rule
+                .condition
+                .as_ref()
+                .map_or(Ok(true), |it| scope.condition(it))
+            {
+                Ok(true) => {
+                    let applied = rule.apply(&mut scope, delivery, limits, &mut events);
+                    applied.map_err(|error| error.within(place))?;
+                    has_applied = true;
+                    if !rule.continues {
+                        break;
+                    }
+                }
+                Ok(false) => {}
+                Err(Problem::Missing(path)) => missing = missing.or(Some(path)),
+                Err(problem) => return Err(MapError::of_field("if", problem).within(place)),
+            }
+        }
+        if !has_applied {
+            let missing = missing.map(str::to_owned);
+            return Err(MapError::NoRule { missing });
+        }
+        number_equal_ids(&mut events, limits);
+        Ok(events)
+    }
+
+    fn scope<'a>(&'a self, delivery: &Delivery<'a>, body: &'a str) -> Scope<'a> {
+        let headers = delivery
+            .headers
+            .iter()
+            .filter(|(name, _)| !self.is_secret_header(name.as_str()));
+        let headers = headers.map(|(name, value)| {
+            let value = String::from_utf8_lossy(value.as_bytes());
+            (Cow::from(name.as_str()), Value::Text(value))
+        });
+        let mut scope = Scope::default();
+        scope.variables.reserve(16);
+        let given = [
+            Value::of_json(body),
+            Value::map(headers),
+            Value::text(delivery.inbox),
+            Value::text(delivery.received.to_string()),
+        ];
+        scope.variables.extend(given.map(Ok));
+        for variable in &self.0.variables {
+            let value = variable.value(&mut scope);
+            scope.variables.push(value);
+        }
+        scope
+    }
+}
+
+impl Compiled {
+    fn parse(text: &str) -> Result<Compiled, MappingError> {
+        let mut file = MappingFile::parse(text)?;
+        if file.authentication.is_empty() {
+            file.authentication = vec![
+                Authentication::Token { header: None },
+                Authentication::Basic,
+            ];
+        }
+        for header in file
+            .authentication
+            .iter_mut()
+            .flat_map(Authentication::named_headers)
+        {
+            let name = header
+                .parse::<HeaderName>()
+                .map_err(|_| MappingError::Field {
+                    field: "authentication".to_owned(),
+                    cause: format!("{header:?} is not the name of a header"),
+                })?;
+            *header = name.to_string();
+        }
+        if file.event.is_empty() {
+            file.event
+                .push(RuleFile::default().or(&file.defaults).or(&RuleFile {
+                    topic: Some("Inbox".into()),
+                    r#type: Some("Received".into()),
+                    key: Some("{{ inbox }}".into()),
+                    ..RuleFile::default()
+                }));
+        }
+        let mut compiler = FieldCompiler::new();
+        let variables = compiler.variables(&file.r#let)?;
+        let rules = file.event.into_iter().zip(1..);
+        let rules = rules.map(|(rule, number)| compiler.rule(number, &rule.or(&file.defaults)));
+        let rules = rules.collect::<Result<Vec<_>, _>>()?;
+        let last = rules
+            .iter()
+            .position(|rule| rule.condition.is_none() && !rule.continues);
+        if let Some(last) = last.filter(|last| last + 1 < rules.len()) {
+            return Err(MappingError::Field {
+                field: format!("event {}", last + 2),
+                cause: format!(
+                    "it never applies; give event {} an `if`, or `continue = true`",
+                    last + 1
+                ),
+            });
+        }
+        Ok(Compiled {
+            text: text.to_owned(),
+            description: file.description,
+            format: file.body,
+            json_field: file.json_field,
+            setup: file.setup,
+            is_secret_from_sender: file.secret_from_sender,
+            authentication: file.authentication,
+            variables,
+            rules,
+        })
+    }
+}
+
+fn literal_topics<'a>(rules: impl Iterator<Item = &'a Rule>) -> Vec<&'a str> {
+    let templates = rules.flat_map(|rule| &rule.topic.0);
+    let topics: BTreeSet<_> = templates.filter_map(Template::literal).collect();
+    topics.into_iter().collect()
+}
+
+/// Events of one body that have the same ID get `#2`, `#3` and so on. Otherwise they would count as repeats.
+fn number_equal_ids(events: &mut [MappedEvent], limits: &Limits) {
+    if events.len() < 2 {
+        return;
+    }
+    let mut counts = BTreeMap::<String, usize>::new();
+    for id in events.iter_mut().filter_map(|event| event.id.as_mut()) {
+        let count = counts.entry(id.clone()).or_default();
+        *count += 1;
+        if *count > 1 {
+            *id = identifier(format!("{id}#{count}").into(), limits.id_bytes);
+        }
+    }
+}
+
+fn default_setup(scheme: &Authentication) -> String {
+    let curl = |option: &str| {
+        format!("# Send each body like this:\ncurl {option} --json @body.json '${{url}}'\n")
+    };
+    match scheme {
+        Authentication::Token { header: None } => curl("-H 'Authorization: Bearer ${secret}'"),
+        Authentication::Token { header: Some(header) } => curl(&format!("-H '{header}: ${{secret}}'")),
+        Authentication::Basic => curl("-u '${inbox}:${secret}'"),
+        Authentication::Hmac { header, .. } => {
+            format!("# The sender puts the HMAC-SHA256 of the body into the header {header}.\nURL:    ${{url}}\nSecret: ${{secret}}\n")
+        }
+        Authentication::StandardWebhooks => {
+            "# The sender signs as Standard Webhooks specifies.\nURL:    ${url}\nSecret: ${secret}\n".to_owned()
+        }
+    }
+}

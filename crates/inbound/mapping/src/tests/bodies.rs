@@ -1,0 +1,162 @@
+//! Formats and sizes of bodies.
+
+use proptest::collection::{btree_map, vec};
+use proptest::prelude::*;
+use serde_json::{Value, json};
+use tidings_event::Limits;
+
+use super::{describe, map, map_within, payload};
+use crate::{Mapping, PRESETS};
+
+const FORM: &str = "application/x-www-form-urlencoded";
+
+#[test]
+fn without_a_mapping_the_body_is_the_payload() {
+    for (content_type, body, expected) in [
+        (
+            "application/json",
+            &br#"{"b": 1.50, "a":"\u003c"}"#[..],
+            r#"{"b":1.50,"a":"\u003c"}"#,
+        ),
+        (FORM, b"\xef\xbb\xbf{\"a\":\"b=c\"}\r\n", r#"{"a":"b=c"}"#),
+        ("application/json", b"[1]", r#"{"Body":[1]}"#),
+        (
+            "application/json",
+            br#"{"a":1e999,"b":"\ud800"}"#,
+            r#"{"a":"1e999","b":"\ufffd"}"#,
+        ),
+        (FORM, b"a=x+%C3%BC&b=1&b=2", r#"{"a":"x ü","b":["1","2"]}"#),
+        (FORM, b"backup done", r#"{"Text":"backup done"}"#),
+        (
+            "text/plain",
+            b"[warn] disk\n",
+            r#"{"Text":"[warn] disk\n"}"#,
+        ),
+        ("text/plain", b"", r#"{"Text":""}"#),
+        ("image/png", b"\xff\x00", r#"{"Base64":"/wA="}"#),
+    ] {
+        let events = map_within(
+            &Mapping::plain(),
+            &[("content-type", content_type)],
+            body,
+            &Limits::default(),
+        )
+        .unwrap();
+        let [event] = &*events else {
+            panic!("{events:?}")
+        };
+        assert_eq!(
+            [&event.topic, &event.r#type, &event.key],
+            ["Inbox", "Received", "in"]
+        );
+        assert_eq!(event.payload.get(), expected);
+    }
+}
+
+#[test]
+fn invalid_json_is_an_error_with_its_position() {
+    let error = map_within(
+        &Mapping::plain(),
+        &[("content-type", "application/json")],
+        b"{\"a\":",
+        &Limits::default(),
+    );
+    assert_eq!(
+        error.unwrap_err().to_string(),
+        "the body is not JSON: EOF while parsing a value at line 1 column 5"
+    );
+}
+
+#[test]
+fn large_push_is_reduced_and_keeps_its_sentence() {
+    let commit = json!({"id": "a".repeat(40), "message": "m".repeat(5_000), "added": ["x"]});
+    let body = json!({
+        "ref": "refs/heads/main", "after": "a".repeat(40), "commits": vec![&commit; 2_048],
+        "head_commit": {"message": "Import everything"}, "repository": {"full_name": "acme/web"},
+    });
+    let event = map(
+        &Mapping::preset("github").unwrap(),
+        &[("x-github-event", "push")],
+        &body,
+    )
+    .unwrap()
+    .remove(0);
+    let payload = payload(&event);
+    assert!(event.is_reduced && payload["Inbox"]["Reduced"]["Bytes"].as_u64() > Some(10_000_000));
+    assert_eq!(
+        (&payload["Branch"], &payload["Commits"][0]["id"]),
+        (&json!("main"), &commit["id"])
+    );
+    assert_eq!(
+        describe(&event).sentence,
+        "Commit aaaaaaa to acme/web: Import everything · branch main · 2048 commits · payload reduced"
+    );
+}
+
+#[test]
+fn deep_body_is_reduced() {
+    let body = format!(
+        r#"{{"a":1,"b":{}{}}}"#,
+        "[".repeat(100_000),
+        "]".repeat(100_000)
+    );
+    let event = map_within(&Mapping::plain(), &[], body.as_bytes(), &Limits::default())
+        .unwrap()
+        .remove(0);
+    assert!(event.is_reduced && payload(&event)["a"] == 1);
+}
+
+#[test]
+fn group_with_the_most_alerts_stays_within_the_budget() {
+    let labels: Value = (0..20)
+        .map(|at| (format!("label_{at}"), "v".repeat(30)))
+        .collect();
+    let alerts = (0..4_096).map(|at| {
+        json!({"status": "firing", "labels": labels, "annotations": {"description": "d".repeat(500)},
+            "startsAt": "2026-12-01T11:00:00Z", "fingerprint": at, "generatorURL": format!("http://p/{}", "q".repeat(500))})
+    });
+    let body = json!({"alerts": alerts.collect::<Value>()});
+    assert_eq!(
+        map(&Mapping::preset("alertmanager").unwrap(), &[], &body)
+            .unwrap()
+            .len(),
+        4_096
+    );
+}
+
+/// Objects with the names that the presets read, and values of any type.
+fn object() -> impl Strategy<Value = Value> {
+    let name = "alerts|labels|status|action|data|issue|ref|after|commits|object_kind|metadata|name|reason|message";
+    let scalar = prop_oneof![
+        Just(Value::Null),
+        any::<i64>().prop_map(Value::from),
+        "push|firing|(?s:.{0,8})|[ü\"\n]{900}".prop_map(Value::from),
+    ];
+    let value = scalar.prop_recursive(6, 60, 6, move |value| {
+        prop_oneof![
+            vec(value.clone(), 0..6).prop_map(Value::from),
+            btree_map(name, value, 0..6).prop_map(Value::from_iter),
+        ]
+    });
+    btree_map(name, value, 0..8).prop_map(Value::from_iter)
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
+    /// `map_within` checks that the events are valid.
+    #[test]
+    fn any_body_gives_valid_events_or_an_error(body in object(), event_bytes in 1_300_usize..20_000, payload_depth in 3_usize..8) {
+        let limits = Limits { event_bytes, payload_depth, ..Limits::default() };
+        let text = format!("{body:#}");
+        let event = map_within(&Mapping::plain(), &[], text.as_bytes(), &limits).unwrap().remove(0);
+        match event.is_reduced {
+            true => prop_assert!(payload(&event)["Inbox"]["Reduced"].is_object()),
+            false => prop_assert_eq!(payload(&event), body),
+        }
+        for preset in PRESETS {
+            let headers = [("x-github-event", "push"), ("sentry-hook-resource", "issue")];
+            let _ = map_within(&Mapping::preset(preset).unwrap(), &headers, text.as_bytes(), &limits);
+        }
+    }
+}
