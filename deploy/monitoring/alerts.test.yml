@@ -37,6 +37,9 @@ tests:
       - { series: 'tidings_peer_messages_refused_total{job="tidings", instance="s1"}', values: "7x60" }
       - { series: 'tidings_recorder_dropped_total{job="tidings", instance="s1"}', values: "7x60" }
       - { series: 'tidings_gluster_dropped_total{job="tidings", instance="s1"}', values: "7x60" }
+      - { series: 'tidings_kubernetes_problem{job="tidings", instance="s1"}', values: "0x60" }
+      - { series: 'tidings_kubernetes_gaps_total{job="tidings", instance="s1"}', values: "7x60" }
+      - { series: 'tidings_kubernetes_refused_total{job="tidings", instance="s1"}', values: "7x60" }
       - { series: 'tidings_stream_gaps_total{job="tidings", instance="s1"}', values: "7x60" }
       - { series: 'tidings_http_connections_stalled_total{job="tidings", instance="s1"}', values: "7x60" }
       - { series: 'tidings_http_connections_refused_total{job="tidings", instance="s1"}', values: "7x60" }
@@ -98,6 +101,9 @@ tests:
       - { series: 'tidings_peer_messages_refused_total{job="tidings", instance="s1"}', values: "0+200x60" }
       - { series: 'tidings_recorder_dropped_total{job="tidings", instance="s1"}', values: "0+200x60" }
       - { series: 'tidings_gluster_dropped_total{job="tidings", instance="s1"}', values: "0+200x60" }
+      - { series: 'tidings_kubernetes_problem{job="tidings", instance="s1"}', values: "1x60" }
+      - { series: 'tidings_kubernetes_gaps_total{job="tidings", instance="s1"}', values: "0+200x60" }
+      - { series: 'tidings_kubernetes_refused_total{job="tidings", instance="s1"}', values: "0+200x60" }
       - { series: 'tidings_stream_gaps_total{job="tidings", instance="s1"}', values: "0+200x60" }
       - { series: 'tidings_http_connections_stalled_total{job="tidings", instance="s1"}', values: "0+200x60" }
       - { series: 'tidings_http_connections_refused_total{job="tidings", instance="s1"}', values: "0+200x60" }
@@ -143,6 +149,9 @@ tests:
           - { labels: '{alertname="TidingsPeersRejected"}', value: 1 }
           - { labels: '{alertname="TidingsPoolChangesLost"}', value: 1 }
           - { labels: '{alertname="TidingsGlusterEventsLost"}', value: 1 }
+          - { labels: '{alertname="TidingsKubernetesNotFollowed"}', value: 1 }
+          - { labels: '{alertname="TidingsKubernetesGap"}', value: 1 }
+          - { labels: '{alertname="TidingsKubernetesObjectsSkipped"}', value: 1 }
           - { labels: '{alertname="TidingsSubscribersMissEvents"}', value: 1 }
           - { labels: '{alertname="TidingsClientsStall"}', value: 1 }
           - { labels: '{alertname="TidingsConnectionsRejected"}', value: 1 }

@@ -121,6 +121,25 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} lost events of GlusterFS, which arrived faster than it could read them. Raise net.core.rmem_max, or gluster.waiting_bytes if there was no leader."
 
+      - alert: TidingsKubernetesNotFollowed
+        expr: max by (job, cluster) (tidings_kubernetes_problem) == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Changes of the Kubernetes cluster {{ $labels.cluster }} do not reach the timeline, or only some. `tidings status` at the leader gives the reason."
+
+      - alert: TidingsKubernetesGap
+        expr: max by (job, cluster) (increase(tidings_kubernetes_gaps_total[10m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Changes of the Kubernetes cluster {{ $labels.cluster }} may be missing; its objects are current again. `tidings history --namespace '*' --topic Tidings` has the period and the reason."
+
+      - alert: TidingsKubernetesObjectsSkipped
+        expr: max by (job, cluster) (increase(tidings_kubernetes_refused_total[10m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Invalid objects of the Kubernetes cluster {{ $labels.cluster }} are missing on the timeline. The leader's log gives the reason."
+
   - name: tidings-clients
     rules:
       - alert: TidingsSubscribersMissEvents

@@ -34,8 +34,9 @@ const ALERT_TABLES: [(&str, &str); 4] = [
     ("docs/relays.md", "## Monitor a relay"),
     ("docs/delivery.md", "## Monitor deliveries"),
 ];
-/// Declare the metrics of agents that use TLS, and of members of a pool.
-const OPTIONAL_METRICS: [&str; 2] = [
+/// Declare or test the metrics of agents that use TLS, are members of a pool, or follow Kubernetes.
+const OPTIONAL_METRICS: [&str; 3] = [
+    "crates/kubernetes/follower/tests/following/faults.rs",
     "crates/agent/src/credentials/certificates.rs",
     "crates/agent/src/pool/api.rs",
 ];

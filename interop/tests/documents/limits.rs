@@ -74,6 +74,13 @@ http-api core/event PATTERNS_MAX be called {} times
 http-api core/event PATTERN_BYTES_MAX pattern can have {}.
 http-api core/event ADDITIONS_MAX At most {} `+`
 http-api core/event VALUE_READS_MAX more than {} of its values
+kubernetes-reference kubernetes/follower STRING_BYTES_MAX is cut after {}.
+kubernetes-reference kubernetes/follower OBJECT_BYTES_MAX an object over {},
+kubernetes-reference kubernetes/follower WATCHES_MAX can have {} watches
+kubernetes-reference kubernetes/follower OWNER_WAIT_MAX waits up to {} for an owner
+kubernetes-reference kubernetes/follower LIST_WAIT_MAX up to {} while
+kubernetes-reference kubernetes/follower DELETED_OBJECTS_MAX the last {} deleted objects
+kubernetes-reference kubernetes/follower HELD_BYTES_MAX they have {} in one watch
 logs nomad/logs DELETED_FILES_MAX and {} files
 logs nomad/logs PARTIAL_LINE_DELAY after {} without output
 logs nomad/logs RETRY_AFTER_MAX `Retry-After` counts up to {}.

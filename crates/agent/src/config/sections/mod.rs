@@ -88,6 +88,7 @@ sections! {
     socket: SocketConfig = socket::SECTION;
     gluster: GlusterConfig = gluster::SECTION;
     nomad: tidings_nomad_follower::NomadConfig = tidings_nomad_follower::SECTION as SourceConfig;
+    kubernetes: tidings_kubernetes_follower::KubernetesConfig = tidings_kubernetes_follower::SECTION as SourceConfig;
     delivery: DeliveryConfig = delivery::SECTION;
     http: HttpConfig = http::SECTION;
     stream: StreamConfig = stream::SECTION;

@@ -87,6 +87,10 @@ pub struct AgentArgs {
     #[arg(long, value_name = "ADDR")]
     pub gluster_udp: Vec<String>,
 
+    /// Follow the Kubernetes cluster of kubectl's current context, or the one that this Pod runs in
+    #[arg(long)]
+    pub kubernetes: bool,
+
     /// Name of this node [default: the hostname]
     #[arg(long, value_name = "NAME")]
     pub node: Option<String>,
@@ -116,6 +120,11 @@ impl AgentArgs {
                 "--bootstrap-expect",
                 "server.bootstrap_expect",
                 self.bootstrap_expect.clone(),
+            ),
+            (
+                "--kubernetes",
+                "kubernetes.enabled",
+                self.kubernetes.then(|| "true".to_owned()),
             ),
             ("--peer", "peers.address", self.peer.clone()),
             (

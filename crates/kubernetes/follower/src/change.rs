@@ -1,0 +1,102 @@
+//! Makes the change for the timeline from a record and its lineage.
+
+use tidings_event::Timestamp;
+use tidings_source::{Change, ObjectState, Scope};
+
+use crate::kind::{DELETED, ObjectKind};
+use crate::model::Kubernetes;
+use crate::payload::event_type::event_type;
+use crate::payload::json::Json;
+use crate::payload::lineage::Lineage;
+use crate::payload::record::Record;
+
+/// `Type` of the events of a first list. The objects have existed before, so they are no news.
+const LISTED: &str = "Listed";
+/// Maximum length of a reason that becomes a `Type`.
+const REASON_BYTES_MAX: usize = 128;
+/// An Event that arrives later than this keeps its own time. Most have whole seconds, and would otherwise appear before
+/// the changes that caused them.
+const LATE_MICROS: i64 = 2_000_000;
+
+/// What happened to an object. An Event ignores it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Action {
+    /// It is in the first list of its kind.
+    Listed,
+    Added,
+    Modified,
+    Deleted,
+    /// It still exists, but its labels no longer match the selector.
+    Unselected,
+}
+
+/// The change without a position. [`refine`] completes its type.
+pub(crate) fn to_change(
+    kind: &ObjectKind,
+    action: Action,
+    record: Record,
+    lineage: &Lineage,
+    scope: &Scope,
+    now: Timestamp,
+) -> Change<Kubernetes> {
+    let mut payload = Vec::with_capacity(record.payload.len() + 256);
+    serde_json::to_writer(&mut payload, lineage).expect("plain data is always JSON");
+    payload.pop();
+    if payload.len() > 1 {
+        payload.push(b',');
+    }
+    payload.extend_from_slice(&record.payload.as_bytes()[1..]);
+    let payload = payload.into();
+    let (event_type, object) = match action {
+        _ if kind.is_event() => {
+            let reason = record.object().get("reason").line(REASON_BYTES_MAX);
+            let is_late =
+                |time: &Timestamp| now.as_unix_micros() - time.as_unix_micros() > LATE_MICROS;
+            let time = record.event_time().filter(is_late);
+            let reason = if reason.is_empty() {
+                "Event".to_owned()
+            } else {
+                reason
+            };
+            (reason, ObjectState::Occurred { payload, time })
+        }
+        Action::Listed => (LISTED.to_owned(), ObjectState::Exists(payload)),
+        Action::Added | Action::Modified => (String::new(), ObjectState::Exists(payload)),
+        Action::Deleted => (DELETED.to_owned(), ObjectState::Deleted(payload)),
+        Action::Unselected => ("Unselected".to_owned(), ObjectState::Deleted(payload)),
+    };
+    let key = lineage
+        .regarding
+        .as_ref()
+        .map_or(record.name, |it| it.name.clone());
+    Change {
+        position: None,
+        // The last version of a deleted object can equal the stored one, and must not count as a repeat.
+        version: match object {
+            ObjectState::Deleted(_) => String::new(),
+            _ => record.digest,
+        },
+        topic: kind.topic.to_string(),
+        event_type,
+        namespace: scope.timeline_namespace(&record.namespace),
+        filter_keys: Some(lineage.filter_keys(&kind.resource.kind, &key)),
+        key,
+        object,
+        undone: None,
+    }
+}
+
+/// Sets the type of a change by comparing it with the stored payload of its object. Returns false if only noise changed.
+pub(crate) fn refine(change: &mut Change<Kubernetes>, previous: Option<&str>) -> bool {
+    let ObjectState::Exists(payload) = &change.object else {
+        return true;
+    };
+    if previous.is_some_and(|it| Json(it).get("OriginDigest").is(&change.version)) {
+        return false;
+    }
+    if change.event_type != LISTED {
+        let payload = std::str::from_utf8(payload).unwrap_or_default();
+        change.event_type = event_type(&change.topic, previous, payload).to_owned();
+    }
+    true
+}

@@ -1,0 +1,28 @@
+//! The source for Kubernetes: copies the objects and Events of a cluster to the timeline.
+//!
+//! ```text
+//! requests/   a task for each watch, and the lists
+//!    │ payload/   removes noise and secrets from the raw JSON, and derives the status
+//!    ▼
+//! tracker/    positions, gaps, repeats of Events, owners ──▶ tidings_source ──▶ timeline
+//! ```
+//!
+//! An object becomes an entry of the state. Its version is a digest of what is stored, so a heartbeat is no change, for
+//! a watch or for a list. An Event is only published, and the position of its watch tells whether it is stored.
+
+mod change;
+mod config;
+mod converter;
+mod kind;
+mod model;
+mod payload;
+mod position;
+mod requests;
+mod section;
+mod tracker;
+mod update;
+mod watch;
+
+pub use config::KubernetesConfig;
+pub use converter::{ConvertedEvent, Converter, Effect};
+pub use section::SECTION;

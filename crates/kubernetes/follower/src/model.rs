@@ -1,0 +1,64 @@
+use std::sync::Arc;
+
+use ring::rand::{SystemRandom, generate};
+use serde::{Deserialize, Serialize};
+use tidings_event::Timestamp;
+use tidings_source::{GapReason, Model, Part};
+
+use crate::kind::ObjectKind;
+use crate::position::{Position, Progress};
+
+/// The data of Kubernetes. The version of an object is the digest of its stored fields.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Kubernetes;
+
+impl Model for Kubernetes {
+    const NAME: &'static str = "Kubernetes";
+    const ID: &'static str = "kubernetes";
+    const VERSION_FIELD: &'static str = "OriginDigest";
+    /// Two full proposals. A list arrives faster than it is stored, so it would fill any queue.
+    const QUEUE_BYTES_MAX: usize = 2 << 20;
+
+    type Version = String;
+    type Kind = ObjectKind;
+    /// The new position of a watch. `None` removes it.
+    type Position = (Arc<Part>, Option<Position>);
+    type Progress = Progress;
+    type Notes = Notes;
+
+    fn gap_message(reason: GapReason) -> Option<&'static str> {
+        Some(match reason {
+            GapReason::SnapshotRestored => {
+                "Kubernetes returned to an earlier resource version, because etcd was restored or the cluster was recreated."
+            }
+            GapReason::PermissionDenied => {
+                "tidings was not allowed to watch, and Kubernetes no longer has the changes of that time."
+            }
+            _ => return None,
+        })
+    }
+}
+
+/// Further fields of the cursor. Stored: only add fields.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Notes {
+    /// The UID of the namespace `kube-system`, once it was readable.
+    pub(crate) cluster_uid: Option<String>,
+    /// After a restore of etcd: the time until which Events were stored before it.
+    pub(crate) events_stored_until: Option<Timestamp>,
+    /// The key of the digests that replace hidden values. Readers of the timeline do not have it, so they cannot test
+    /// guesses of a value.
+    pub(crate) values_key: [u8; 16],
+}
+
+impl Default for Notes {
+    fn default() -> Notes {
+        let key = generate(&SystemRandom::new()).expect("the system provides random bytes");
+        Notes {
+            cluster_uid: None,
+            events_stored_until: None,
+            values_key: key.expose(),
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! Chooses the `Type` of an object's event, by comparing two payloads.
+
+use tidings_event::fields_of;
+
+use super::json::Json;
+use super::status::Failure;
+use super::status_rules::{ROLLOUT_COMPLETE, ROLLOUT_FAILED};
+use crate::kind::{NODE_TOPIC, POD_TOPIC};
+
+/// The kinds that replace their Pods when their template changes.
+const ROLLING_TOPICS: [&str; 3] = ["KubeDeployment", "KubeStatefulSet", "KubeDaemonSet"];
+
+/// The type of the change from the payload `previous` to `current`.
+pub(crate) fn event_type(topic: &str, previous: Option<&str>, current: &str) -> &'static str {
+    let (previous, current) = (previous.map(Json), Json(current));
+    if topic == POD_TOPIC {
+        let usual = previous.map_or("Created", |_| "Updated");
+        return new_failure(previous.unwrap_or_default(), current).unwrap_or(usual);
+    }
+    let Some(previous) = previous else {
+        return "Created";
+    };
+    let payloads = [previous, current];
+    let objects = payloads.map(|it| it.get("Object"));
+    let states = payloads.map(|it| it.get("Status").get("State").text());
+    let became = |state: &str| states[0] != state && states[1] == state;
+    let specs = objects.map(|it| it.get("spec"));
+    match topic {
+        NODE_TOPIC if became("NotReady") => return "NotReady",
+        NODE_TOPIC
+            if states[0] == "NotReady" && !matches!(&*states[1], "NotReady" | "Terminating") =>
+        {
+            return "Ready";
+        }
+        "KubeJob" if became("Failed") => return "Failed",
+        "KubeJob" if became("Completed") => return "Completed",
+        _ if ROLLING_TOPICS.contains(&topic) && differ(specs, "template") => {
+            return "RolloutStarted";
+        }
+        _ => {}
+    }
+    // Controllers write annotations and finalizers, so of `metadata` only the labels count.
+    if differ_except(objects, &["metadata", "spec", "status"])
+        || differ(objects.map(|it| it.get("metadata")), "labels")
+        || differ_except(specs, &["replicas"])
+    {
+        return "Changed";
+    }
+    if differ(specs, "replicas") {
+        return "Scaled";
+    }
+    let progress = objects.map(|it| {
+        it.get("status")
+            .get("conditions")
+            .condition("Progressing")
+            .get("reason")
+    });
+    match &*progress[1].text() {
+        _ if topic != "KubeDeployment" || progress[0] == progress[1] => "Updated",
+        ROLLOUT_COMPLETE => "RolloutCompleted",
+        ROLLOUT_FAILED => "RolloutFailed",
+        _ => "Updated",
+    }
+}
+
+/// The UID of the object in a payload.
+pub(crate) fn uid_of(payload: &str) -> Json<'_> {
+    Json(payload).get("Object").get("metadata").get("uid")
+}
+
+/// The type of the most serious failure that only the current version of a Pod has.
+fn new_failure(previous: Json<'_>, current: Json<'_>) -> Option<&'static str> {
+    let failures = |payload: Json<'_>| -> Vec<Failure> {
+        let failures = payload.get("Status").get("Failures").items();
+        failures
+            .filter_map(|it| serde_json::from_str(it.0).ok())
+            .collect()
+    };
+    let current = Some(failures(current)).filter(|it| !it.is_empty())?;
+    let known = failures(previous);
+    let new = current
+        .iter()
+        .filter(|it| !known.iter().any(|known| known.is_same(it)));
+    new.map(|it| it.kind).min().map(|kind| kind.event_type())
+}
+
+fn differ([one, other]: [Json<'_>; 2], field: &str) -> bool {
+    one.get(field) != other.get(field)
+}
+
+fn differ_except<'a>([one, other]: [Json<'a>; 2], ignored: &[&str]) -> bool {
+    let fields =
+        |object: Json<'a>| fields_of(object.0).filter(|(name, _)| !ignored.contains(&&**name));
+    !fields(one).eq(fields(other))
+}

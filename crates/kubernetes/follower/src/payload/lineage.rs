@@ -1,0 +1,157 @@
+//! The owners and the node of an object, which become its filter keys.
+
+use std::sync::Arc;
+
+use serde::Serialize;
+
+use super::json::Json;
+use crate::kind::{EVENT_TOPIC, NODE_TOPIC, POD_TOPIC, split_api_version, topic_of};
+
+/// Maximum number of owners of one object, with those of its owners. Each has two filter keys.
+const OWNERS_MAX: usize = 16;
+/// Maximum lengths in Kubernetes. The API server does not check them in references.
+const KIND_BYTES_MAX: usize = 63;
+const NAME_BYTES_MAX: usize = 253;
+
+/// The first fields of a payload.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Lineage {
+    /// Of an Event: the object that it is about. The other fields describe that object.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) regarding: Option<Reference>,
+    /// Each owner, followed by its own owners.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) owners: Vec<Reference>,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub(crate) node_name: String,
+}
+
+/// An object in the same namespace, or without one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Reference {
+    pub(crate) topic: String,
+    pub(crate) kind: String,
+    pub(crate) name: String,
+}
+
+impl Reference {
+    fn new(group: &str, kind: &str, name: String) -> Reference {
+        Reference {
+            topic: topic_of(group, kind),
+            kind: kind.to_owned(),
+            name,
+        }
+    }
+
+    /// Reads an item of `ownerReferences`, or an `involvedObject`.
+    fn parse(reference: Json<'_>) -> Option<Reference> {
+        let [api_version, kind, name] = reference.pick(["apiVersion", "kind", "name"]);
+        let (kind, name) = (kind.line(KIND_BYTES_MAX), name.line(NAME_BYTES_MAX));
+        let api_version = api_version.line(NAME_BYTES_MAX);
+        (!name.is_empty()).then(|| Reference::new(split_api_version(&api_version).0, &kind, name))
+    }
+}
+
+impl Lineage {
+    /// The lineage of an object or an Event. `find` returns that of another object, if it is known.
+    pub(crate) fn of(
+        topic: &str,
+        object: Json<'_>,
+        mut find: impl FnMut(&Reference) -> Option<Arc<Lineage>>,
+    ) -> Lineage {
+        if topic == EVENT_TOPIC {
+            return Lineage::of_event(object, find);
+        }
+        let metadata = object.get("metadata");
+        let mut lineage = Lineage::default();
+        for owner in metadata
+            .get("ownerReferences")
+            .items()
+            .take(OWNERS_MAX)
+            .filter_map(Reference::parse)
+        {
+            let above = match find(&owner) {
+                Some(known) => known.owners.clone(),
+                None => implied_deployment(&owner, metadata).into_iter().collect(),
+            };
+            for owner in std::iter::once(owner).chain(above) {
+                if lineage.owners.len() < OWNERS_MAX && !lineage.owners.contains(&owner) {
+                    lineage.owners.push(owner);
+                }
+            }
+        }
+        lineage.node_name = match topic {
+            POD_TOPIC => object.get("spec").get("nodeName").line(NAME_BYTES_MAX),
+            NODE_TOPIC => metadata.get("name").line(NAME_BYTES_MAX),
+            _ => String::new(),
+        };
+        lineage
+    }
+
+    fn of_event(event: Json<'_>, find: impl FnOnce(&Reference) -> Option<Arc<Lineage>>) -> Lineage {
+        let [involved, source] = event.pick(["involvedObject", "source"]);
+        let regarding = Reference::parse(involved);
+        let known = regarding.as_ref().and_then(find);
+        let mut lineage = known.map(Arc::unwrap_or_clone).unwrap_or_default();
+        // The kubelet names its node, which is right also if a new Pod has taken the name.
+        let host = source.get("host").line(NAME_BYTES_MAX);
+        match &regarding {
+            Some(node) if node.topic == NODE_TOPIC => lineage.node_name.clone_from(&node.name),
+            _ if !host.is_empty() => lineage.node_name = host,
+            _ => {}
+        }
+        Lineage {
+            regarding,
+            ..lineage
+        }
+    }
+
+    /// Reads the lineage of an object from its stored payload.
+    pub(crate) fn of_payload(payload: &str) -> Lineage {
+        let [owners, node_name] = Json(payload).pick(["Owners", "NodeName"]);
+        let reference = |owner: Json<'_>| {
+            let [topic, kind, name] = owner
+                .pick(["Topic", "Kind", "Name"])
+                .map(|it| it.text().into_owned());
+            Reference { topic, kind, name }
+        };
+        Lineage {
+            regarding: None,
+            owners: owners.items().map(reference).collect(),
+            node_name: node_name.text().into_owned(),
+        }
+    }
+
+    /// The filter keys of an object with this kind and key: `NAME` and `kind/NAME` for it, its owners and its node.
+    pub(crate) fn filter_keys(&self, kind: &str, key: &str) -> Vec<String> {
+        let kind = self.regarding.as_ref().map_or(kind, |it| &it.kind);
+        let owners = self
+            .owners
+            .iter()
+            .map(|it| (it.kind.as_str(), it.name.as_str()));
+        let all = std::iter::once((kind, key))
+            .chain(owners)
+            .chain([("Node", self.node_name.as_str())]);
+        let mut keys = Vec::new();
+        for (kind, name) in all.filter(|(_, name)| !name.is_empty()) {
+            for filter_key in [
+                name.to_owned(),
+                format!("{}/{name}", kind.to_ascii_lowercase()),
+            ] {
+                if filter_key != key && !keys.contains(&filter_key) {
+                    keys.push(filter_key);
+                }
+            }
+        }
+        keys
+    }
+}
+
+/// The Deployment of a Pod whose ReplicaSet is unknown. A Deployment names a ReplicaSet after itself and this label.
+fn implied_deployment(owner: &Reference, metadata: Json<'_>) -> Option<Reference> {
+    let hash = metadata.get("labels").get("pod-template-hash").text();
+    let name = owner.name.strip_suffix(&*hash)?.strip_suffix('-')?;
+    (owner.topic == "KubeReplicaSet").then(|| Reference::new("apps", "Deployment", name.to_owned()))
+}

@@ -1,0 +1,13 @@
+//! Turns the JSON of an object into the payload of its event, without decoding it into a tree.
+
+pub(crate) mod event_type;
+pub(crate) mod json;
+pub(crate) mod lineage;
+mod pod_status;
+pub(crate) mod record;
+pub(crate) mod reducer;
+mod status;
+mod status_rules;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,169 @@
+//! The status of a Pod. Its phase hides crashes and OOM kills, so this reads the statuses of its containers.
+
+use super::json::Json;
+use super::status::{Failure, FailureKind, MESSAGE_BYTES_MAX, Status, WORD_BYTES_MAX};
+
+/// The reasons with which the kubelet lets a container wait because it has no image.
+const PULL_FAILURES: [&str; 7] = [
+    "ErrImagePull",
+    "ImagePullBackOff",
+    "ErrImageNeverPull",
+    "InvalidImageName",
+    "ImageInspectError",
+    "RegistryUnavailable",
+    "SignatureValidationFailed",
+];
+/// The reasons with which a container waits during a normal start.
+const STARTING: [&str; 2] = ["ContainerCreating", "PodInitializing"];
+
+/// An item of `containerStatuses` or `initContainerStatuses`.
+struct Container<'a> {
+    name: Json<'a>,
+    image: Json<'a>,
+    ready: Json<'a>,
+    restarts: Json<'a>,
+    waiting: Json<'a>,
+    terminated: Json<'a>,
+    last_terminated: Json<'a>,
+}
+
+pub(super) fn pod_status(spec: Json<'_>, status: Json<'_>, is_terminating: bool) -> Status {
+    let [phase, reason, conditions, init, main] = status.pick([
+        "phase",
+        "reason",
+        "conditions",
+        "initContainerStatuses",
+        "containerStatuses",
+    ]);
+    let mut containers: Vec<_> = init.items().map(Container::new).collect();
+    let init_count = containers.len();
+    containers.extend(main.items().map(Container::new));
+
+    // The kubelet sets a reason. A drain, a preemption and a taint set only the condition.
+    let disruption = conditions.condition("DisruptionTarget");
+    let eviction = match reason.is("Evicted") {
+        true => Some(status),
+        false => disruption.get("status").is_true().then_some(disruption),
+    };
+    // The kubelet stops containers with signals, which gives them exit codes.
+    let is_stopped = is_terminating || eviction.is_some() || phase.is("Succeeded");
+    let eviction = eviction.map(|cause| Failure::new(FailureKind::Evicted, cause));
+    let failures = containers
+        .iter()
+        .flat_map(|it| [it.crash(spec, is_stopped), it.failed_pull()]);
+    let mut failures: Vec<_> = failures.chain([eviction]).flatten().collect();
+    // The sentence of an event names the last failure of its type.
+    failures.sort_by(|one, other| one.finished_at.cmp(&other.finished_at));
+
+    let scheduled = conditions.condition("PodScheduled");
+    let cause = containers.iter().find_map(Container::problem);
+    let state = if reason.is_set() {
+        Status::with_message(&reason.line(WORD_BYTES_MAX), status)
+    } else if phase.is("Succeeded") {
+        Status::new("Completed")
+    } else if is_terminating {
+        Status::new("Terminating")
+    } else if let Some(cause) = cause {
+        Status::with_message(&cause.get("reason").line(WORD_BYTES_MAX), cause)
+    } else if scheduled.get("reason").is("Unschedulable") {
+        Status::with_message("Unschedulable", scheduled)
+    } else if phase.is("Running") && !conditions.condition("Ready").get("status").is_true() {
+        Status::new("NotReady")
+    } else if phase.is_set() {
+        Status::new(&phase.line(WORD_BYTES_MAX))
+    } else {
+        Status::new("Pending")
+    };
+    let state = Status { failures, ..state };
+    match &containers[init_count..] {
+        [] => state,
+        main => {
+            let ready = main.iter().filter(|it| it.ready.is_true()).count();
+            state.with_counts(ready as i64, main.len() as i64)
+        }
+    }
+}
+
+impl<'a> Container<'a> {
+    fn new(status: Json<'a>) -> Container<'a> {
+        let [name, image, ready, restarts, state, last] = status.pick([
+            "name",
+            "image",
+            "ready",
+            "restartCount",
+            "state",
+            "lastState",
+        ]);
+        let [waiting, terminated] = state.pick(["waiting", "terminated"]);
+        Container {
+            name,
+            image,
+            ready,
+            restarts,
+            waiting,
+            terminated,
+            last_terminated: last.get("terminated"),
+        }
+    }
+
+    /// Its state, if that has a reason which is not part of a normal start or end.
+    fn problem(&self) -> Option<Json<'a>> {
+        let reason = |state: Json<'a>| state.get("reason").text();
+        let waits = reason(self.waiting);
+        if !waits.is_empty() && !STARTING.contains(&&*waits) {
+            return Some(self.waiting);
+        }
+        (!matches!(&*reason(self.terminated), "" | "Completed")).then_some(self.terminated)
+    }
+
+    /// Its latest run, if that has failed. `is_stopped`: the kubelet may have ended the current run.
+    fn crash(&self, pod_spec: Json<'_>, is_stopped: bool) -> Option<Failure> {
+        let is_oom = |run: Json<'_>| run.get("reason").is("OOMKilled");
+        let run = match self.terminated {
+            current if current.is_set() && (!is_stopped || is_oom(current)) => current,
+            _ => self.last_terminated,
+        };
+        let [exit_code, reason, finished_at] = run.pick(["exitCode", "reason", "finishedAt"]);
+        let kind = match exit_code.count() {
+            _ if is_oom(run) => FailureKind::ContainerOomKilled,
+            0 => return None,
+            // The kubelet invents this run for a container that it has removed.
+            _ if is_stopped && reason.is("ContainerStatusUnknown") => return None,
+            _ => FailureKind::ContainerCrashed,
+        };
+        Some(Failure {
+            container: self.name.line(WORD_BYTES_MAX),
+            exit_code: exit_code.number(),
+            finished_at: finished_at.line(WORD_BYTES_MAX),
+            restarts: self.restarts.number(),
+            memory_limit: is_oom(run)
+                .then(|| self.memory_limit(pod_spec))
+                .flatten()
+                .unwrap_or_default(),
+            ..Failure::new(kind, run)
+        })
+    }
+
+    fn memory_limit(&self, pod_spec: Json<'_>) -> Option<String> {
+        let mut all = pod_spec
+            .pick(["containers", "initContainers"])
+            .into_iter()
+            .flat_map(Json::items);
+        let spec = all.find(|it| it.get("name") == self.name)?;
+        Some(
+            spec.get("resources")
+                .get("limits")
+                .get("memory")
+                .line(WORD_BYTES_MAX),
+        )
+    }
+
+    fn failed_pull(&self) -> Option<Failure> {
+        let reason = self.waiting.get("reason").text();
+        PULL_FAILURES.contains(&&*reason).then(|| Failure {
+            container: self.name.line(WORD_BYTES_MAX),
+            image: self.image.line(MESSAGE_BYTES_MAX),
+            ..Failure::new(FailureKind::ImagePullFailed, self.waiting)
+        })
+    }
+}

@@ -1,0 +1,273 @@
+//! Removes noise and secrets from an object.
+
+use std::sync::LazyLock;
+
+use data_encoding::HEXLOWER;
+use memchr::memmem::Finder;
+use ring::hmac;
+use tidings_event::{fields_of, items_of, push_json_string, push_minified};
+
+use super::json::Json;
+use crate::config::KubernetesConfig;
+use crate::kind::ObjectKind;
+
+/// A longer string is cut. The API server accepts an Event with a message of a megabyte.
+pub(super) const STRING_BYTES_MAX: usize = 32 << 10;
+/// A value that is nested more deeply is hidden. The timeline accepts 96 levels.
+const DEPTH_MAX: usize = 64;
+/// Bytes of the digest that replaces a hidden value.
+const DIGEST_BYTES: usize = 6;
+
+/// Fields of `metadata` that are left out. The caller adds `resourceVersion` again after it has computed the digest.
+const OMITTED_METADATA: [&str; 3] = ["managedFields", "resourceVersion", "selfLink"];
+/// Fields at any depth that only show that a program is alive: in conditions, and in Leases.
+const HEARTBEATS: [&str; 2] = ["lastHeartbeatTime", "renewTime"];
+/// Parts of the names of annotations that repeat the whole object with its secrets, or that are heartbeats.
+const OMITTED_ANNOTATIONS: [&str; 4] = [
+    "last-applied",
+    "kapp.k14s.io/original",
+    "objectset.rio.cattle.io/applied",
+    "control-plane.alpha.kubernetes.io/leader",
+];
+
+/// A value without any of these texts has no field that [`Writer::push_field`] changes, and is copied as a whole.
+static MARKERS: LazyLock<Vec<Finder<'static>>> = LazyLock::new(|| {
+    let markers = ["nv\"", "nvVars\"", "httpHeaders", "annotations"];
+    markers
+        .into_iter()
+        .chain(HEARTBEATS)
+        .map(Finder::new)
+        .collect()
+});
+
+/// Removes noise and secrets from the objects of one cluster.
+#[derive(Clone, Debug)]
+pub(crate) struct Reducer {
+    values_key: hmac::Key,
+    env_values: bool,
+    config_map_values: bool,
+    /// Whether every value is read field by field. A test compares both ways.
+    pub(super) copies_nothing: bool,
+}
+
+/// An object without noise, secrets and `resourceVersion`.
+pub(super) struct Reduced {
+    pub(super) json: String,
+    /// Offset of the brace that closes `metadata`.
+    pub(super) metadata_end: usize,
+    /// Whether a string or a deeply nested value was cut.
+    pub(super) is_cut: bool,
+}
+
+struct Writer<'a> {
+    reducer: &'a Reducer,
+    namespace: &'a str,
+    is_secret: bool,
+    out: Vec<u8>,
+    is_cut: bool,
+}
+
+impl Reducer {
+    pub(crate) fn new(values_key: &[u8], config: &KubernetesConfig) -> Reducer {
+        Reducer {
+            values_key: hmac::Key::new(hmac::HMAC_SHA256, values_key),
+            env_values: config.env_values,
+            config_map_values: config.config_map_values,
+            copies_nothing: false,
+        }
+    }
+
+    /// `object` must be valid JSON. The result is the same for a line of a watch and for an item of a list, which lacks
+    /// `kind` and `apiVersion`.
+    pub(super) fn reduce(&self, kind: &ObjectKind, namespace: &str, object: Json<'_>) -> Reduced {
+        let is_secret = &*kind.topic == "KubeSecret";
+        let hides_data = is_secret || (&*kind.topic == "KubeConfigMap" && !self.config_map_values);
+        let mut writer = Writer {
+            reducer: self,
+            namespace,
+            is_secret,
+            out: Vec::with_capacity(object.0.len()),
+            is_cut: false,
+        };
+        let mut metadata_end = 0;
+        writer.out.push(b'{');
+        writer.push_name("kind");
+        push_json_string(&kind.resource.kind, &mut writer.out);
+        writer.push_name("apiVersion");
+        push_json_string(&kind.resource.api_version(), &mut writer.out);
+        for (name, value) in fields_of(object.0) {
+            match &*name {
+                "kind" | "apiVersion" => {}
+                "metadata" => {
+                    writer.push_name(&name);
+                    writer.push_object(value, |writer, name, value| {
+                        if !OMITTED_METADATA.contains(&name) {
+                            writer.push_field(name, value, 2);
+                        }
+                    });
+                    metadata_end = writer.out.len() - 1;
+                }
+                "data" | "stringData" | "binaryData" if hides_data => {
+                    writer.push_name(&name);
+                    writer.push_object(value, Writer::push_hidden_field);
+                }
+                _ => writer.push_field(&name, value, 1),
+            }
+        }
+        writer.out.push(b'}');
+        Reduced {
+            json: String::from_utf8(writer.out).expect("it consists of whole texts"),
+            metadata_end,
+            is_cut: writer.is_cut,
+        }
+    }
+}
+
+impl Writer<'_> {
+    fn push_separator(&mut self) {
+        if !matches!(self.out.last(), Some(b'{' | b'[')) {
+            self.out.push(b',');
+        }
+    }
+
+    fn push_name(&mut self, name: &str) {
+        self.push_separator();
+        push_json_string(name, &mut self.out);
+        self.out.push(b':');
+    }
+
+    fn push_object(&mut self, object: &str, mut push_field: impl FnMut(&mut Self, &str, &str)) {
+        self.out.push(b'{');
+        for (name, value) in fields_of(object) {
+            push_field(self, &name, value);
+        }
+        self.out.push(b'}');
+    }
+
+    fn push_list(&mut self, list: &str, mut push_item: impl FnMut(&mut Self, &str)) {
+        self.out.push(b'[');
+        for item in items_of(list) {
+            self.push_separator();
+            push_item(self, item);
+        }
+        self.out.push(b']');
+    }
+
+    /// Appends a field at any depth, so that the Pod templates of custom resources are covered too.
+    fn push_field(&mut self, name: &str, value: &str, depth: usize) {
+        if HEARTBEATS.contains(&name) {
+            return;
+        }
+        self.push_name(name);
+        let has_variables = !self.reducer.env_values
+            && (matches!(name, "env" | "envVars" | "httpHeaders")
+                || name.ends_with("Env")
+                || name.ends_with("EnvVars"));
+        match value.as_bytes().first() {
+            Some(b'[') if has_variables => {
+                self.push_list(value, |writer, item| writer.push_variable(item, depth + 1))
+            }
+            Some(b'{') if has_variables => self.push_object(value, Self::push_hidden_field),
+            Some(b'{') if name == "annotations" => {
+                self.push_object(value, |writer, name, value| {
+                    match OMITTED_ANNOTATIONS.iter().any(|part| name.contains(part)) {
+                        true => {}
+                        // Controllers copy tokens into the annotations of Secrets.
+                        false if writer.is_secret => writer.push_hidden_field(name, value),
+                        false => writer.push_field(name, value, depth + 1),
+                    }
+                })
+            }
+            _ => self.push_value(value, depth),
+        }
+    }
+
+    /// Appends `{"name":…,"value":…}`, or a text such as `NAME=value`.
+    fn push_variable(&mut self, variable: &str, depth: usize) {
+        if !variable.starts_with('{') {
+            return self.push_hidden("", variable);
+        }
+        let variable_name = Json(variable).get("name").text();
+        self.push_object(variable, |writer, name, value| match name {
+            "value" => {
+                writer.push_name(name);
+                writer.push_hidden(&variable_name, value);
+            }
+            _ => writer.push_field(name, value, depth + 1),
+        });
+    }
+
+    fn push_value(&mut self, value: &str, depth: usize) {
+        let is_long = value.len() > STRING_BYTES_MAX;
+        let first = value.as_bytes().first();
+        if !matches!(first, Some(b'{' | b'[')) {
+            return match is_long {
+                true => self.push_cut(value),
+                false => self.out.extend_from_slice(value.as_bytes()),
+            };
+        }
+        if depth >= DEPTH_MAX {
+            self.is_cut = true;
+            return self.push_hidden("", value);
+        }
+        if !is_long && !self.reducer.copies_nothing && self.copy(value, depth) {
+            return;
+        }
+        match first {
+            Some(b'{') => self.push_object(value, |writer, name, value| {
+                writer.push_field(name, value, depth + 1)
+            }),
+            _ => self.push_list(value, |writer, item| writer.push_value(item, depth + 1)),
+        }
+    }
+
+    /// Appends a list or an object as a whole, if nothing in it must change. Returns whether it did.
+    fn copy(&mut self, value: &str, depth: usize) -> bool {
+        let start = self.out.len();
+        let is_copied = MARKERS
+            .iter()
+            .all(|marker| marker.find(value.as_bytes()).is_none())
+            && push_minified(value, DEPTH_MAX - depth, &mut self.out).is_ok();
+        if !is_copied {
+            self.out.truncate(start);
+        }
+        is_copied
+    }
+
+    /// Appends the beginning of a long string. The digest shows changes of the rest.
+    fn push_cut(&mut self, value: &str) {
+        let text = Json(value).text();
+        let end = text.floor_char_boundary(STRING_BYTES_MAX);
+        if end == text.len() {
+            return push_json_string(&text, &mut self.out);
+        }
+        self.is_cut = true;
+        let (beginning, digest) = (&text[..end], self.digest("", value));
+        push_json_string(
+            &format!("{beginning}… ({} bytes, {digest})", text.len()),
+            &mut self.out,
+        );
+    }
+
+    fn push_hidden_field(&mut self, name: &str, value: &str) {
+        self.push_name(name);
+        self.push_hidden(name, value);
+    }
+
+    fn push_hidden(&mut self, name: &str, value: &str) {
+        push_json_string(
+            &format!("hidden:{}", self.digest(name, value)),
+            &mut self.out,
+        );
+    }
+
+    /// The digest depends on the namespace. Otherwise, the users of one namespace could test guesses of a value in
+    /// another, by creating objects with them.
+    fn digest(&self, name: &str, value: &str) -> String {
+        let mut context = hmac::Context::with_key(&self.reducer.values_key);
+        for part in [self.namespace, "\0", name, "\0", value] {
+            context.update(part.as_bytes());
+        }
+        HEXLOWER.encode(&context.sign().as_ref()[..DIGEST_BYTES])
+    }
+}

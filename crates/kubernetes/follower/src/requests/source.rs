@@ -1,0 +1,107 @@
+use std::future::Future;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tidings_kubernetes_client::{Client, Error};
+use tidings_settings::DAY;
+use tidings_source::{
+    FollowerState, FollowerStatus, Host, ListRequest, Listings, MissedObject, ObjectRead, Scope,
+    Settings, Source, SourceMetric, UpstreamError, source_metrics,
+};
+use tokio::sync::mpsc;
+
+use super::discovery::follow_kinds;
+use super::lists::list_objects;
+use crate::config::KubernetesConfig;
+use crate::model::Kubernetes;
+use crate::payload::reducer::Reducer;
+use crate::tracker::{KubernetesTracker, describe};
+use crate::update::Update;
+
+/// One cluster.
+#[derive(Clone)]
+pub(crate) struct KubernetesSource {
+    client: Client,
+    config: Arc<KubernetesConfig>,
+    settings: Settings,
+}
+
+impl KubernetesSource {
+    pub(crate) fn new(
+        name: &str,
+        config: &KubernetesConfig,
+        host: &Host,
+    ) -> Result<KubernetesSource, Error> {
+        Ok(KubernetesSource {
+            client: Client::new(&config.client())?,
+            config: Arc::new(config.clone()),
+            settings: Settings {
+                scope: Scope {
+                    name: name.to_owned(),
+                    ..Scope::default()
+                },
+                // Only a kind without a valid position is listed, so a regular comparison has nothing to do.
+                compare_every: DAY,
+                node_name: host.node_name.clone(),
+                limits: host.limits.clone(),
+            },
+        })
+    }
+}
+
+impl Source for KubernetesSource {
+    type Model = Kubernetes;
+    type Tracker = KubernetesTracker;
+
+    const METRICS: &'static [SourceMetric] = source_metrics!("kubernetes", "Kubernetes");
+    const WATCH_LAG: Duration = Duration::ZERO;
+
+    fn settings(&self) -> Settings {
+        self.settings.clone()
+    }
+
+    fn watch(
+        &self,
+        tracker: &KubernetesTracker,
+        _follower: &FollowerState<Kubernetes>,
+        updates: mpsc::Sender<Update>,
+    ) -> impl Future<Output = ()> + Send + 'static + use<> {
+        let reducer = Reducer::new(&tracker.values_key, &self.config);
+        let following = follow_kinds(
+            self.client.clone(),
+            Arc::clone(&self.config),
+            reducer,
+            updates,
+        );
+        async move {
+            following.await;
+        }
+    }
+
+    fn list(
+        &self,
+        tracker: &KubernetesTracker,
+        request: ListRequest<Kubernetes>,
+    ) -> impl Future<Output = Result<Listings<Kubernetes>, UpstreamError>> + Send + 'static + use<>
+    {
+        let reducer = Reducer::new(&tracker.values_key, &self.config);
+        let (client, watches) = (self.client.clone(), tracker.to_list());
+        let hidden_namespaces = tracker.hidden_namespaces.clone();
+        async move {
+            Ok(Listings {
+                listings: list_objects(&client, &reducer, watches, &request).await,
+                hidden_namespaces,
+                ..Listings::default()
+            })
+        }
+    }
+
+    async fn read(&self, _object: &MissedObject<Kubernetes>) -> Result<ObjectRead, UpstreamError> {
+        Err("the pages of lists contain complete objects".into())
+    }
+
+    fn describe(&self, status: &mut FollowerStatus) {
+        status.set_detail("Context", self.client.context());
+        describe(status);
+    }
+}

@@ -1,0 +1,460 @@
+//! Decides what the lines and lists of a cluster mean, without clock and I/O.
+//!
+//! A watch asks the tracker where to start. Without a valid position, the tracker requests a list, and answers with the
+//! version of that list. So a kind is either watched or listed, never both.
+
+mod followed;
+mod health;
+mod owner_directory;
+mod owner_wait;
+mod repeats;
+mod watches;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use tidings_event::Timestamp;
+use tidings_source::{
+    ALL, Change, Continuity, Differences, FollowerState, Gap, GapReason, Listing, MissedObject,
+    ObjectState, Part, Tracker, WatchState,
+};
+use tidings_timeline::StateView;
+use tokio::sync::mpsc;
+
+use crate::change::{Action, refine};
+use crate::kind::{DELETED, EVENT_TOPIC};
+use crate::model::Kubernetes;
+use crate::payload::event_type::uid_of;
+use crate::payload::lineage::Lineage;
+use crate::payload::record::Record;
+use crate::position::{Position, Progress};
+use crate::update::{Ending, Opening, Start, Update, WatchUpdate};
+use crate::watch::Watch;
+use followed::{Output, Phase};
+pub(crate) use health::describe;
+use health::{Notice, notice};
+use owner_directory::OwnerDirectory;
+use owner_wait::OwnerWait;
+use watches::Watches;
+
+type Follower = FollowerState<Kubernetes>;
+
+pub(crate) struct KubernetesTracker {
+    watches: Watches,
+    /// The positions after the changes that are queued or wait for their owners.
+    received: Progress,
+    waiting: OwnerWait,
+    /// See [`Notes::values_key`](crate::model::Notes::values_key).
+    pub(crate) values_key: [u8; 16],
+    /// Why some kinds are not found.
+    unknown_kinds: Vec<String>,
+    /// The namespaces whose entries are not updated, for lack of permission.
+    pub(crate) hidden_namespaces: BTreeSet<String>,
+    /// Whether a permission has changed since they were determined.
+    are_permissions_changed: bool,
+    /// Set once the cluster no longer continues the stored positions. The next comparison starts over.
+    reset: Option<Reset>,
+    /// The time of the latest update or tick.
+    now: Timestamp,
+}
+
+struct Reset {
+    reason: GapReason,
+    cluster_uid: Option<String>,
+}
+
+impl KubernetesTracker {
+    /// The watches to list now, each with the channel for its failure.
+    pub(crate) fn to_list(&self) -> Vec<(Watch, mpsc::Sender<Update>)> {
+        match self.reset {
+            Some(_) => Vec::new(),
+            None => self.watches.to_list(self.now),
+        }
+    }
+
+    fn parts(&mut self) -> (&mut Watches, Output<'_>) {
+        let out = Output {
+            received: &mut self.received,
+            waiting: &mut self.waiting,
+            now: self.now,
+        };
+        (&mut self.watches, out)
+    }
+
+    /// Handles that the phase of a watch has changed.
+    fn refresh(&mut self, follower: &Follower) {
+        self.waiting.patience = self.watches.patience();
+        health::show(
+            follower,
+            self.watches.all.values(),
+            &self.unknown_kinds,
+            &self.hidden_namespaces,
+        );
+    }
+
+    fn on_discovered(
+        &mut self,
+        follower: &mut Follower,
+        watches: Vec<Watch>,
+        problems: Vec<String>,
+    ) {
+        self.watches.add(watches, self.now);
+        self.unknown_kinds = problems;
+        if self.unknown_kinds.is_empty() {
+            // The cursor must not grow with each change of the configuration.
+            let unused = self
+                .received
+                .watches
+                .extract_if(.., |part, _| !self.watches.covers(part));
+            for (part, _) in unused {
+                follower.dismiss_gap(&part);
+                follower.push(Change::bookmark((Arc::new(part), None), String::new()));
+            }
+        }
+    }
+
+    /// Returns whether the phase of the watch has changed.
+    fn on_watch_update(
+        &mut self,
+        follower: &mut Follower,
+        watch: &Watch,
+        update: WatchUpdate,
+    ) -> bool {
+        let (watches, mut out) = self.parts();
+        let followed = watches.get(watch);
+        match update {
+            WatchUpdate::Changed(action, record) => {
+                let was_silent = followed.silences > 0;
+                if !followed.on_change(action, record, &mut out) {
+                    follower.status.update(|it| it.repeated += 1);
+                }
+                return was_silent;
+            }
+            WatchUpdate::ListedEvent {
+                record,
+                list_version,
+            } => {
+                let stored_until = follower.cursor.notes.events_stored_until;
+                followed.on_listed_event(record, &list_version, stored_until, &mut out);
+                return false;
+            }
+            WatchUpdate::Bookmark(version) => followed.advance(None, &version, &mut out),
+            WatchUpdate::EventsListed(version) => {
+                followed.on_listed(version, &mut out);
+                followed.phase = Phase::Opening;
+            }
+            WatchUpdate::Skipped(cause) => {
+                follower.status.update(|it| it.rejected += 1);
+                let sentence = format!("skipped an object of {watch}: {cause}");
+                notice(follower, Notice::SkippedObject, &sentence, out.now);
+            }
+            WatchUpdate::Opening(opening) => self.on_opening(follower, watch, opening),
+            WatchUpdate::Opened => {
+                followed.phase = Phase::Open;
+                let was_forbidden = followed.failure.take() == Some(Ending::Forbidden);
+                self.are_permissions_changed |= was_forbidden || watch.is_substitute;
+            }
+            WatchUpdate::Ended(ending) => self.on_ended(follower, watch, ending),
+        }
+        true
+    }
+
+    fn on_opening(&mut self, follower: &mut Follower, watch: &Watch, opening: Opening) {
+        self.reset = self.find_reset(follower, watch, &opening);
+        let (is_reset, now) = (self.reset.is_some(), self.now);
+        let (watches, mut out) = self.parts();
+        if is_reset {
+            watches.get(watch).phase = Phase::Waiting(opening);
+            return;
+        }
+        if !watch.is_substitute {
+            watches.remove_substitute(watch, &mut out);
+        }
+        watches.open(watch, opening, follower, &mut out);
+        if watches.get(watch).is_pending() {
+            // The pages of its list must not overtake these changes.
+            self.waiting
+                .flush(follower, now, |part| part.topic() == watch.part.topic());
+        }
+    }
+
+    /// Checks whether the cluster is still the one that has the stored positions. A watch from a position in the future
+    /// would be silent, and then skip changes.
+    fn find_reset(
+        &self,
+        follower: &mut Follower,
+        watch: &Watch,
+        opening: &Opening,
+    ) -> Option<Reset> {
+        let cluster_uid = opening.cluster_uid.clone();
+        let known_uid = follower.cursor.notes.cluster_uid.clone();
+        let position = self.received.watches.get(&*watch.part);
+        let stored = position.and_then(|it| it.number().max(it.ahead));
+        let newest = opening.newest_version.parse::<u64>().ok();
+        let (reason, kind, sentence) = match (
+            known_uid.zip(cluster_uid.as_ref()),
+            stored.zip(newest),
+        ) {
+            (Some((known, uid)), _) if known != *uid => (
+                GapReason::IndexesRestarted,
+                Notice::Recreated,
+                format!(
+                    "the cluster was recreated: its identity changed from {known} to {uid}; listing all objects again"
+                ),
+            ),
+            (_, Some((stored, newest))) if stored > newest => (
+                GapReason::SnapshotRestored,
+                Notice::FuturePosition,
+                format!(
+                    "the position {stored} of {watch} is in the future: the cluster is at {newest}, because etcd was \
+                     restored or the cluster was recreated; listing all objects again"
+                ),
+            ),
+            _ => {
+                let notes = &mut follower.cursor.notes;
+                notes.cluster_uid = notes.cluster_uid.take().or(cluster_uid);
+                return None;
+            }
+        };
+        notice(follower, kind, &sentence, self.now);
+        Some(Reset {
+            reason,
+            cluster_uid,
+        })
+    }
+
+    fn on_ended(&mut self, follower: &mut Follower, watch: &Watch, ending: Ending) {
+        follower.status.update(|it| it.streams_ended += 1);
+        if let Ending::Silent(after) = &ending {
+            let sentence = format!(
+                "the watch of {watch} was silent, and was reopened after {} s",
+                after.as_secs()
+            );
+            notice(follower, Notice::SilentWatch, &sentence, self.now);
+        }
+        let (watches, mut out) = self.parts();
+        let followed = watches.get(watch);
+        let is_forbidden = ending == Ending::Forbidden;
+        let is_changed = is_forbidden && followed.failure != Some(Ending::Forbidden);
+        if is_forbidden && watch.is_substitute {
+            // The watch of all namespaces reports the missing permission.
+            let was_working = !matches!(followed.phase, Phase::Starting);
+            watches.remove_substitute(watch, &mut out);
+            self.are_permissions_changed |= was_working;
+            return;
+        }
+        followed.on_ended(ending, &mut out);
+        self.are_permissions_changed |= is_changed;
+    }
+}
+
+impl Tracker<Kubernetes> for KubernetesTracker {
+    type Update = Update;
+
+    fn new(follower: &Follower, state: &StateView) -> KubernetesTracker {
+        KubernetesTracker {
+            watches: Watches::default(),
+            received: follower.cursor.stored.clone(),
+            waiting: OwnerWait::new(OwnerDirectory::new(state.clone())),
+            values_key: follower.cursor.notes.values_key,
+            unknown_kinds: Vec::new(),
+            hidden_namespaces: BTreeSet::new(),
+            are_permissions_changed: false,
+            reset: None,
+            now: Timestamp::default(),
+        }
+    }
+
+    fn on_update(
+        &mut self,
+        follower: &mut Follower,
+        update: Update,
+        now: Timestamp,
+    ) -> Option<WatchState> {
+        self.now = now;
+        let is_changed = match update {
+            // These come from the new cluster, which is listed after the reset.
+            _ if self.reset.is_some() => false,
+            Update::Started { address } => {
+                follower.status.update(|it| it.address = address);
+                self.refresh(follower);
+                // No list has to wait for a watch, because the watch of a listed kind is closed.
+                return Some(WatchState::Settled);
+            }
+            Update::Discovered { watches, problems } => {
+                self.on_discovered(follower, watches, problems);
+                true
+            }
+            Update::Watch(watch, update) => self.on_watch_update(follower, &watch, update),
+        };
+        if is_changed {
+            self.refresh(follower);
+        }
+        self.waiting.release(follower, now);
+        None
+    }
+
+    fn on_tick(&mut self, follower: &mut Follower, state: &StateView, now: Timestamp) {
+        self.now = now;
+        self.waiting.directory.state = state.clone();
+        if self.reset.is_some() {
+            follower.needs_comparison = true;
+            return;
+        }
+        let (watches, mut out) = self.parts();
+        for followed in watches.all.values_mut() {
+            followed.release_repeats_if_due(&mut out);
+        }
+        watches.start_event_lists(&out);
+        self.waiting.release(follower, now);
+        follower.needs_comparison |= !self.to_list().is_empty();
+        if std::mem::take(&mut self.are_permissions_changed) {
+            let hidden = health::hidden_namespaces(follower, self.watches.all.values(), state);
+            // The result of a comparison brings them to the status.
+            follower.needs_comparison |= hidden != self.hidden_namespaces;
+            self.hidden_namespaces = hidden;
+            self.refresh(follower);
+        }
+    }
+
+    fn refine(&mut self, change: &mut Change<Kubernetes>, previous: Option<&str>) -> bool {
+        if let (ObjectState::Deleted(_) | ObjectState::DeletedSilently, Some(previous)) =
+            (&change.object, previous)
+        {
+            let name = [&*change.topic, &change.namespace, &change.key];
+            self.waiting
+                .directory
+                .add_deleted(name, Lineage::of_payload(previous));
+        }
+        refine(change, previous)
+    }
+
+    fn advance(
+        &self,
+        progress: &mut Progress,
+        (part, position): &(Arc<Part>, Option<Position>),
+    ) -> bool {
+        progress.set(part, position.as_ref());
+        position.as_ref().is_some_and(|it| !it.expired)
+    }
+
+    fn check_continuity(
+        &mut self,
+        follower: &mut Follower,
+        _lists: &[Listing<Kubernetes>],
+        state: &StateView,
+    ) -> Continuity {
+        let Some(Reset {
+            reason,
+            cluster_uid,
+        }) = self.reset.take()
+        else {
+            return Continuity::Intact {
+                undone: BTreeMap::new(),
+            };
+        };
+        let cursor = &mut follower.cursor;
+        let events = cursor
+            .stored
+            .watches
+            .iter()
+            .filter(|(part, _)| part.topic() == EVENT_TOPIC);
+        cursor.notes.events_stored_until = events.map(|(_, position)| position.time).min();
+        if reason == GapReason::IndexesRestarted {
+            cursor.notes.events_stored_until = None;
+            cursor.reset_index = state.index.get();
+        }
+        cursor.notes.cluster_uid = cluster_uid;
+        cursor.gaps.clear();
+        let gap = Gap::new(reason, 0, cursor.time, follower.listing_time);
+        follower.report(gap);
+        *self = KubernetesTracker::new(follower, state);
+        self.received = Progress::default();
+        Continuity::Reset
+    }
+
+    fn on_compared(
+        &mut self,
+        follower: &mut Follower,
+        lists: &[Listing<Kubernetes>],
+        differences: &Differences<Kubernetes>,
+    ) {
+        let (watches, mut out) = self.parts();
+        for list in lists {
+            let all = list.all_namespaces.as_ref().map(|version| (ALL, version));
+            let one = list
+                .namespaces
+                .first_key_value()
+                .map(|(namespace, version)| (namespace.as_str(), version));
+            let Some((namespace, version)) = all.or(one) else {
+                continue;
+            };
+            let part = Part::new(&list.kind.topic, namespace);
+            // A page with a changed object has reported the gap already.
+            if differences.topics_with_deletions.contains(part.topic())
+                && let Some(gap) = follower.take_gap(part.topic())
+            {
+                follower.report(gap);
+            }
+            follower.dismiss_gap(&part);
+            if let Some(followed) = watches.all.get_mut(&part).filter(|it| it.is_pending())
+                && let Phase::Waiting(opening) =
+                    std::mem::replace(&mut followed.phase, Phase::Opening)
+            {
+                followed.on_listed(version.clone(), &mut out);
+                let _ = opening.reply.send(Start::After(version.clone()));
+            }
+        }
+        self.refresh(follower);
+        self.waiting.release(follower, self.now);
+    }
+
+    fn add_missed(
+        &mut self,
+        follower: &mut Follower,
+        missed: MissedObject<Kubernetes>,
+        json: &[u8],
+    ) -> Result<(), serde_json::Error> {
+        let MissedObject {
+            kind,
+            namespace,
+            key,
+            version,
+            ..
+        } = missed;
+        let parts = [namespace.as_str(), ALL].map(|it| Part::new(&kind.topic, it));
+        let Some(followed) = parts.iter().find_map(|it| self.watches.all.get(it)) else {
+            return Ok(());
+        };
+        let watch = followed.watch.clone();
+        let action = if followed.is_first_list {
+            Action::Listed
+        } else {
+            Action::Modified
+        };
+        let on_timeline = follower.scope.timeline_namespace(&namespace);
+        let record = Record::of_listed(namespace, key, version, json);
+        let is_replaced = |stored: &str| uid_of(stored) != uid_of(&record.payload);
+        if self
+            .waiting
+            .directory
+            .read_stored([&kind.topic, &on_timeline, &record.name], is_replaced)
+            == Some(true)
+        {
+            follower.push(Change {
+                position: None,
+                version: String::new(),
+                topic: kind.topic.to_string(),
+                event_type: DELETED.to_owned(),
+                key: record.name.clone(),
+                namespace: on_timeline,
+                filter_keys: None,
+                object: ObjectState::DeletedSilently,
+                undone: None,
+            });
+        }
+        self.parts().1.push(&watch, Some((action, record)), None);
+        self.waiting.release(follower, self.now);
+        Ok(())
+    }
+}

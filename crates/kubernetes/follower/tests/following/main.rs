@@ -1,0 +1,14 @@
+//! Follows a scripted API server: the conformance suite, and what only Kubernetes has.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+#[macro_use]
+#[path = "../../../../core/source/tests/conformance/suite.rs"]
+mod suite;
+
+mod cluster;
+mod events;
+mod faults;
+mod objects;
+
+conformance_tests!(cluster::Cluster);
