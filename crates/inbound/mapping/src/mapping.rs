@@ -14,7 +14,7 @@ use crate::expression::{Problem, Scope, Value, with_parser_stack};
 use crate::file::{MappingFile, RuleFile};
 use crate::mapped_event::{Delivery, MappedEvent};
 use crate::rule::{FieldCompiler, Rule};
-use crate::template::{Alternatives, Template};
+use crate::template::{Alternatives, Template, bind};
 use crate::text::identifier;
 
 /// Headers that can have credentials with any mapping.
@@ -165,10 +165,7 @@ impl Mapping {
             Value::text(delivery.received.to_string()),
         ];
         scope.variables.extend(given.map(Ok));
-        for variable in &self.0.variables {
-            let value = variable.value(&mut scope);
-            scope.variables.push(value);
-        }
+        bind(&self.0.variables, &mut scope);
         scope
     }
 }

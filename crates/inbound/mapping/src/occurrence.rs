@@ -12,11 +12,10 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use tidings_event::{Severity, Timestamp, fields_of};
+use tidings_event::{Severity, Timestamp};
 
-use crate::expression::{Budget, Value};
 use crate::mapped_event::{Expiry, MappedEvent, StateChange};
-use crate::payload::{self, Envelope, Phase, Room};
+use crate::payload::{self, Phase};
 
 /// For this long after a resolution, a notification that the same occurrence fires is a late repeat. Later it is
 /// believed: Alertmanager also resolves an alert when it loses contact with Prometheus.
@@ -53,12 +52,15 @@ pub struct Occurrence {
 }
 
 /// What to store for a notification.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Decision {
     /// What to do with the event.
     pub action: Action,
     /// The new record; `None` leaves it unchanged.
     pub remember: Option<Occurrence>,
+    /// The event to publish instead, if a later notification has arrived first. It has no state, so that it neither
+    /// begins nor ends a span.
+    pub overtaken: Option<MappedEvent>,
 }
 
 /// What to do with an event.
@@ -97,7 +99,22 @@ pub fn decide(known: Option<&Occurrence>, event: &MappedEvent, received: Timesta
             }
         }
     };
-    Decision { action, remember }
+    let is_firing = event.state.as_ref().map(|state| state.is_firing);
+    let is_overtaken =
+        action == Action::Publish && remember.as_ref().map(Occurrence::is_firing) != is_firing;
+    let without_state = || {
+        let payload =
+            payload::rebuild(event.payload.get(), None, |envelope| envelope.state = None)?;
+        Some(MappedEvent {
+            payload,
+            ..event.clone()
+        })
+    };
+    Decision {
+        action,
+        remember,
+        overtaken: is_overtaken.then(without_state).flatten(),
+    }
 }
 
 impl Occurrence {
@@ -259,25 +276,11 @@ impl Occurrence {
     }
 
     fn expired_payload(&self, entry_payload: &str) -> Option<Box<RawValue>> {
-        let (_, envelope) = fields_of(entry_payload).find(|(name, _)| name == "Inbox")?;
-        let mut envelope: Envelope<'_> = serde_json::from_str(envelope).ok()?;
-        let subject = envelope.subject.as_deref().unwrap_or(&self.key);
-        envelope.title = Some(format!("{subject}: no longer reported").into());
-        envelope.details = vec!["it may be silenced, or its sender has stopped".into()];
-        envelope.state = Some(Phase::Expired);
-        // The head of an event never needs all of the room that the entry has left for it.
-        let room = Room {
-            bytes: entry_payload.len() + 256,
-            depth: usize::MAX,
-        };
-        let content = Value::of_json(entry_payload.trim());
-        let built = payload::build(
-            content,
-            Some(Severity::Info),
-            envelope,
-            room,
-            &Budget::default(),
-        );
-        Some(built.ok()?.0)
+        payload::rebuild(entry_payload, Some(Severity::Info), |envelope| {
+            let subject = envelope.subject.as_deref().unwrap_or(&self.key);
+            envelope.title = Some(format!("{subject}: no longer reported").into());
+            envelope.details = vec!["it may be silenced, or its sender has stopped".into()];
+            envelope.state = Some(Phase::Expired);
+        })
     }
 }

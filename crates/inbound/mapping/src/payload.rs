@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use tidings_event::{Severity, push_json_string, push_minified};
+use tidings_event::{Severity, fields_of, push_json_string, push_minified};
 
 use crate::expression::{Budget, Problem, Scope, Value};
 use crate::reduction::reduce;
@@ -12,6 +12,9 @@ use crate::template::{Alternatives, optional};
 
 /// Room for the field `Reduced`, and for the name `Inbox` around it.
 const REDUCED_BYTES: usize = 64;
+
+/// How much [`rebuild`] may add. The room that a rule leaves for the head of an event has this to spare.
+const GROWTH_BYTES_MAX: usize = 256;
 
 /// How a mapping gives a payload, or one of its fields.
 #[derive(Clone, Debug)]
@@ -124,6 +127,29 @@ pub(crate) fn build<'a>(
         .and_then(|json| RawValue::from_string(json).ok());
     let payload = payload.ok_or_else(|| Problem::Invalid("the result is not JSON".to_owned()))?;
     Ok((payload, envelope.reduced.is_some()))
+}
+
+/// A payload that [`build`] has written, with a changed envelope. `None` if it has none.
+pub(crate) fn rebuild(
+    payload: &str,
+    severity: Option<Severity>,
+    change: impl FnOnce(&mut Envelope<'_>),
+) -> Option<Box<RawValue>> {
+    let (_, envelope) = fields_of(payload).find(|(name, _)| name == "Inbox")?;
+    let mut envelope = serde_json::from_str(envelope).ok()?;
+    change(&mut envelope);
+    let room = Room {
+        bytes: payload.len() + GROWTH_BYTES_MAX,
+        depth: usize::MAX,
+    };
+    let built = build(
+        Value::of_json(payload.trim()),
+        severity,
+        envelope,
+        room,
+        &Budget::default(),
+    );
+    Some(built.ok()?.0)
 }
 
 /// The object without the fields that only the mapping may set.

@@ -129,6 +129,12 @@ impl Alternatives {
     }
 }
 
+/// Adds the values of a table `let` to the scope. Each is evaluated without the others, as it was compiled.
+pub(crate) fn bind<'a>(variables: &'a [Alternatives], scope: &mut Scope<'a>) {
+    let values: Vec<_> = variables.iter().map(|it| it.value(scope)).collect();
+    scope.variables.extend(values);
+}
+
 /// `None` instead of a missing value.
 pub(crate) fn optional<T>(result: Result<T, Problem<'_>>) -> Result<Option<T>, Problem<'_>> {
     match result {

@@ -11,7 +11,7 @@ use crate::expression::{Problem, Scope, Value};
 use crate::mapped_event::{Delivery, MappedEvent, StateChange};
 use crate::payload::{self, Envelope, Phase, Room};
 use crate::sender_time::{FORMATS, parse_time};
-use crate::template::{Alternatives, optional};
+use crate::template::{Alternatives, bind, optional};
 use crate::text::{end_of_chars, identifier, one_line};
 
 /// Maximum length of the title, the subject and each detail. Sentences show less.
@@ -50,10 +50,7 @@ impl Rule {
                 });
             }
             scope.variables.extend(item.map(Ok));
-            for variable in &self.variables {
-                let value = variable.value(scope);
-                scope.variables.push(value);
-            }
+            bind(&self.variables, scope);
             events.push(self.event(scope, delivery, limits)?);
             scope.variables.truncate(outer_variables);
             Ok(())

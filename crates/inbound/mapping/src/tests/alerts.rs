@@ -31,6 +31,8 @@ fn alert(began: i64, ended: Option<i64>) -> MappedEvent {
 struct Record {
     known: Option<Occurrence>,
     writes: usize,
+    /// Events that were published without a state.
+    overtaken: usize,
 }
 
 impl Record {
@@ -39,6 +41,10 @@ impl Record {
         if let Some(occurrence) = decision.remember {
             self.known = serde_json::from_value(json!(occurrence)).unwrap();
             self.writes += 1;
+        }
+        if let Some(event) = decision.overtaken {
+            assert!(payload(&event)["Inbox"]["State"].is_null());
+            self.overtaken += 1;
         }
         decision.action
     }
@@ -93,6 +99,7 @@ fn overtaken_notifications_are_published_and_leave_the_state_alone() {
     assert_eq!(record.receive(20, &alert(20, None)), Action::Put);
     assert_eq!(record.receive(40, &alert(40, None)), Action::Put);
     assert_eq!(record.receive(41, &alert(20, Some(30))), Action::Publish);
+    assert_eq!(record.overtaken, 2);
     assert!(record.known.unwrap().is_firing());
 }
 

@@ -50,12 +50,12 @@ fn first_rule_applies_unless_it_continues() {
 #[test]
 fn incomplete_templates_fall_back_or_are_left_out() {
     let mapping = rule(
-        "key = ['{{ body.none }}', '{{ body.null }}', '{{ body.empty }}', 'k{{ body.n }}']\n\
+        "key = ['{{ body.none }}', '{{ body.nil }}', '{{ body.empty }}', 'k{{ body.n }}']\n\
          filter_keys = ['{{ body.none }}', '{{ body.list }}', 'a', 'k1']\n\
-         time = '{{ body.null }}'\nlink = '{{ body.script }}'\n\
-         payload = { N = '{{ body.n }}', Text = '{{ body.n }}s', Gone = '{{ body.null.x }}', In = { Map = \"{{ {'a': {'b': '}}'}} }}\" } }",
+         time = '{{ body.nil }}'\nlink = '{{ body.script }}'\n\
+         payload = { N = '{{ body.n }}', Text = '{{ body.n }}s', Gone = '{{ body.nil.x }}', In = { Map = \"{{ {'a': {'b': '}}'}} }}\" } }",
     );
-    let body = json!({"null": null, "empty": "", "n": 1, "list": ["a", 2, null], "script": "javascript:alert(1)"});
+    let body = json!({"nil": null, "empty": "", "n": 1, "list": ["a", 2, null], "script": "javascript:alert(1)"});
     let event = map(&mapping, &[], &body).unwrap().remove(0);
     assert_eq!((&*event.key, event.time), ("k1", time(RECEIVED)));
     assert_eq!(event.filter_keys, ["a", "2"]);
@@ -63,6 +63,14 @@ fn incomplete_templates_fall_back_or_are_left_out() {
         payload(&event),
         json!({"N": 1, "Text": "1s", "In": {"Map": {"a": {"b": "}}"}}}})
     );
+}
+
+#[test]
+fn loops_in_variables_read_their_own_item() {
+    let mapping = rule(
+        "let = { a = 'x', b = '{{ body.map(n, n + 1) }}' }\nkey = '{{ a }}{{ b.map(n, n * 2) }}'",
+    );
+    assert_eq!(map(&mapping, &[], &json!([1, 2])).unwrap()[0].key, "x[4,6]");
 }
 
 #[test]
