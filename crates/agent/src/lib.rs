@@ -43,10 +43,10 @@ pub use config::Installation;
 pub use config::{
     BrokerConfig, Config, ConfigError, DATA_DIR_DEFAULT, DataDir, DeliveryConfig,
     GOSSIP_ADDRESS_DEFAULT, GlusterConfig, HTTP_ADDRESS_DEFAULT, HttpConfig, Layers, LimitsConfig,
-    LoadedConfig, LogConfig, LogFormat, LogLevel, NodeConfig, Origin, PEERS_ADDRESS_DEFAULT,
-    PeersConfig, PoolProfile, Problem, RelayConfig, RetentionConfig, SERF_RPC_ADDRESS_DEFAULT,
-    SerfConfig, ServerConfig, SocketConfig, SpoolConfig, StoreConfig, StreamConfig, TimelineConfig,
-    VerifyDepth, reference, sample,
+    LinksConfig, LoadedConfig, LogConfig, LogFormat, LogLevel, NodeConfig, Origin,
+    PEERS_ADDRESS_DEFAULT, PeersConfig, PoolProfile, Problem, RelayConfig, RetentionConfig,
+    SERF_RPC_ADDRESS_DEFAULT, SerfConfig, ServerConfig, SocketConfig, SpoolConfig, StoreConfig,
+    StreamConfig, TimelineConfig, VerifyDepth, reference, sample,
 };
 pub use credentials::certificates::check_certificates;
 pub use credentials::secret_file::{SecretFileError, check_secret_files};

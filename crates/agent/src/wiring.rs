@@ -137,6 +137,7 @@ pub(crate) fn api_config(config: &Config, token: Option<&TokenText>) -> ApiConfi
         version: env!("CARGO_PKG_VERSION").to_owned(),
         limits: config.limits.event.clone(),
         delivery: allowed(config),
+        links: config.links.all(),
         ..ApiConfig::default()
     };
     api.http.token = token.and_then(|token| tidings_api::Token::new(token.as_str()));

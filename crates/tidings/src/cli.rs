@@ -22,6 +22,7 @@ use crate::events::catalog::CatalogArgs;
 use crate::events::count::CountArgs;
 use crate::events::diff::DiffArgs;
 use crate::events::emit::EmitArgs;
+use crate::events::explain::ExplainArgs;
 use crate::events::history::HistoryArgs;
 use crate::events::publish::PublishArgs;
 use crate::events::reporters::ReportersArgs;
@@ -50,6 +51,7 @@ const VERB_GROUPS: [(&str, &[&str]); 7] = [
             "publish",
             "emit",
             "top",
+            "explain",
             "diff",
             "state",
             "catalog",
@@ -106,8 +108,8 @@ const VERBS_THAT_IGNORE_CONNECTION: [&str; 5] = [
 ];
 
 /// Verbs for events or entries of one namespace. `counter` and `webhook` have options of their own.
-const VERBS_WITH_NAMESPACE: [&str; 7] = [
-    "diff", "count", "history", "publish", "state", "stream", "top",
+const VERBS_WITH_NAMESPACE: [&str; 8] = [
+    "diff", "count", "explain", "history", "publish", "state", "stream", "top",
 ];
 
 /// One ordered, durable, replayable timeline of everything that happens in a cluster.
@@ -303,6 +305,17 @@ Examples:
 Keys: q quits, Tab and 1 to 4 switch views, Space pauses, Enter expands an event,
 t and / set a filter.")]
     Top(TopArgs),
+    /// Show what changed before an event, or how an object has developed
+    #[command(after_help = "\
+Examples:
+  tidings explain 4711
+  tidings explain 4711 --window 2h
+  tidings explain Job:web --since yesterday
+
+For an event, this shows the changes of its job, node and namespace with their fields, the last
+lines of its task, and links. For an object, it shows its versions, and the states of what
+belongs to it.")]
+    Explain(ExplainArgs),
     /// Show what changed in an object
     #[command(after_help = "\
 Examples:

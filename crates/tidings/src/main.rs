@@ -29,7 +29,9 @@ use std::process::ExitCode;
 use crate::access::{app, issuer, policy, tls, token};
 use crate::agents::{agent, config_check, rebuild, server, snapshot, status, verify};
 use crate::cli::{Cli, ConfigVerb, Verb};
-use crate::events::{catalog, count, diff, emit, history, publish, reporters, state, stream, top};
+use crate::events::{
+    catalog, count, diff, emit, explain, history, publish, reporters, state, stream, top,
+};
 use crate::process::runtime::block_on;
 use crate::program::{completions, man, version};
 use crate::sinks::{counter, deliveries, listen, webhook};
@@ -72,6 +74,7 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         Verb::Count(args) => block_on(count::run(args, connection.client()?)),
         Verb::Stream(args) => block_on(stream::run(args, connection.client()?)),
         Verb::Top(args) => block_on(top::run(args, connection.client()?)),
+        Verb::Explain(args) => block_on(explain::run(args, connection.client()?)),
         Verb::Diff(args) => block_on(diff::run(args, connection.client()?)),
         Verb::State(verb) => block_on(state::run(verb, connection.client()?)),
         Verb::Status(args) => block_on(status::run(args, connection.client()?)),

@@ -56,6 +56,7 @@ pub(crate) fn conflicts(config: &Config) -> Vec<Conflict> {
     found.extend(server_conflict(config));
     found.extend(tls_conflicts::conflicts(config));
     found.extend(config.sources().iter().flat_map(|it| it.conflicts()));
+    found.extend(config.links.conflicts());
     found.extend(serf_secret_conflicts(&config.serf));
     found
 }

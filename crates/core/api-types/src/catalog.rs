@@ -27,8 +27,8 @@ pub struct RegisteredType {
     /// Whether to reject events whose payload does not match the schema (payload_misfit).
     #[serde(default)]
     pub check: bool,
-    /// How the Summary follows from an event: title, details, severity, subject and node, as texts with fields of the
-    /// payload. For example `{"title":"Backup of {db}: failed","severity":"error"}`. At most 4 KiB.
+    /// How the Summary follows from an event: title, details, severity, subject, node, change, state, relations and
+    /// links, as texts with fields of the payload. For example `{"title":"Backup of {db}: failed","severity":"error"}`. At most 8 KiB.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     #[cfg_attr(test, schemars(extend("type" = ["object", "null"])))]
     pub rules: Value,
@@ -67,6 +67,7 @@ pub(crate) fn describe(api: &mut crate::openapi::Api) {
         "true: return only registered types with Check; with rules=true also those with Rules.",
     )
     .flag("rules", "true: types have their Rules.")
+    .flag("whole_rules", "With checked, Rules has only the fields that relays of all versions know, unless this is true.")
     .fresh()
     .returns::<TypeList>();
     of_type(api.get(PATH, "registeredType", "Get a registered event type."))

@@ -117,6 +117,8 @@ error_codes! {
         HttpsRequired = "https_required",
         IdInvalid = "id_invalid",
         InboxInvalid = "inbox_invalid",
+        /// A value of `include` or `exclude` is invalid.
+        IncludeInvalid = "include_invalid",
         IndexInvalid = "index_invalid",
         IssuerInvalid = "issuer_invalid",
         LastIndexInvalid = "last_index_invalid",
@@ -187,6 +189,7 @@ error_codes! {
         TtlInvalid = "ttl_invalid",
         TypeInvalid = "type_invalid",
         WaitInvalid = "wait_invalid",
+        WindowInvalid = "window_invalid",
         WebhookInvalid = "webhook_invalid",
     }
     401 {
@@ -213,6 +216,8 @@ error_codes! {
         NoDelivery = "no_delivery",
         NoEntry = "no_entry",
         NoInbox = "no_inbox",
+        /// The history has no such event that the caller may read.
+        NoEvent = "no_event",
         NoIssuer = "no_issuer",
         /// The history has no version of the object.
         NoObject = "no_object",

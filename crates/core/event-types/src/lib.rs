@@ -15,8 +15,8 @@ mod type_cache;
 
 pub use payload_validators::{InvalidPayload, PayloadValidatorCache, PayloadValidators};
 pub use registered_type::{
-    RegisterTypeError, TYPES_MAX, registered_type_records, registered_types_from, rules_record,
-    rules_record_name, type_record, type_record_name, with_rules_from,
+    RegisterTypeError, RulesRecord, TYPES_MAX, registered_type_records, registered_types_from,
+    rules_records, type_record, type_record_name, with_rules_from,
 };
 pub use rule_cache::RuleCache;
 pub use tidings_api_types::catalog::RegisteredType;

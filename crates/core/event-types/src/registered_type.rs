@@ -1,3 +1,4 @@
+use bytes::Bytes;
 use jsonschema::{PatternOptions, Validator};
 use serde_json::Value;
 use thiserror::Error;
@@ -71,22 +72,49 @@ pub fn type_record(registered: &RegisteredType) -> Result<Vec<u8>, RegisterTypeE
     }
 }
 
-/// Serializes the rules as the value of their record; `None` if there are none.
+/// The name of a record, and its value if it exists.
+pub type RulesRecord = (String, Option<Vec<u8>>);
+
+/// The records that contain the rules of a type; `null` removes them.
+///
+/// Earlier versions ignore rules with a field that they do not know. So the record that they read has only the
+/// [basic part](Rule::basic_part), and a second one has the whole rules if they have more.
 ///
 /// # Errors
-/// [`RegisterTypeError::Rules`] when they are invalid.
-pub fn rules_record(registered: &RegisteredType) -> Result<Option<Vec<u8>>, RegisterTypeError> {
-    if registered.rules.is_null() {
-        return Ok(None);
+/// [`RegisterTypeError::Rules`] when the rules are invalid.
+pub fn rules_records(
+    topic: &str,
+    r#type: &str,
+    rules: &Value,
+) -> Result<[RulesRecord; 2], RegisterTypeError> {
+    let (mut basic, mut whole) = (None, None);
+    if !rules.is_null() {
+        Rule::parse(rules)?;
+        let part = Rule::basic_part(rules);
+        whole = (part != *rules).then(|| rules.to_string().into_bytes());
+        basic = Some(part.to_string().into_bytes());
     }
-    Rule::parse(&registered.rules)?;
-    Ok(Some(registered.rules.to_string().into_bytes()))
+    let [basic_name, whole_name] = rules_record_names(topic, r#type);
+    Ok([(basic_name, basic), (whole_name, whole)])
+}
+
+/// The JSON of a type's rules in this state.
+pub(crate) fn stored_rules(view: &StateView, topic: &str, r#type: &str) -> Option<Bytes> {
+    let [basic, whole] = rules_record_names(topic, r#type).map(|name| view.record(&name));
+    let basic = &basic?.value;
+    // A server of an earlier version replaces only the basic part.
+    let is_current = |whole: &&Bytes| {
+        let whole = serde_json::from_slice(whole).unwrap_or_default();
+        Rule::basic_part(&whole).to_string().as_bytes() == *basic
+    };
+    let whole = whole.map(|record| &record.value).filter(is_current);
+    Some(whole.unwrap_or(basic).clone())
 }
 
 /// The type with the rules that this state has for it.
 pub fn with_rules_from(registered: RegisteredType, view: &StateView) -> RegisteredType {
-    let record = view.record(&rules_record_name(&registered.topic, &registered.r#type));
-    let rules = record.and_then(|record| serde_json::from_slice(&record.value).ok());
+    let rules = stored_rules(view, &registered.topic, &registered.r#type);
+    let rules = rules.and_then(|json| serde_json::from_slice(&json).ok());
     RegisteredType {
         rules: rules.unwrap_or_default(),
         ..registered
@@ -129,9 +157,10 @@ pub fn type_record_name(topic: &str, r#type: &str) -> String {
     format!("{RECORD_NAME_PREFIX}{topic}:{type}")
 }
 
-/// The name of the record that contains the rules of a type.
-pub fn rules_record_name(topic: &str, r#type: &str) -> String {
-    format!("{RULES_NAME_PREFIX}{topic}:{type}")
+/// The names of the records with the basic part of a type's rules, and with the whole rules. Earlier versions skip the
+/// second, because no type has an empty topic.
+fn rules_record_names(topic: &str, r#type: &str) -> [String; 2] {
+    ["", ":"].map(|mark| format!("{RULES_NAME_PREFIX}{mark}{topic}:{type}"))
 }
 
 /// The registered types without their rules, and their names, `TOPIC:TYPE`, from the name `first` on.

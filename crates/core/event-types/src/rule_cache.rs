@@ -9,7 +9,7 @@ use tidings_timeline::StateView;
 use tracing::warn;
 
 use crate::registered_type::{
-    RULES_NAME_PREFIX, registered_type_records, type_record_name, type_records,
+    RULES_NAME_PREFIX, registered_type_records, stored_rules, type_record_name, type_records,
 };
 use crate::type_cache::{CompiledTypes, TypeCache};
 
@@ -26,8 +26,9 @@ impl RuleCache {
         ];
         self.0.for_records(records, || {
             // A server of an earlier version removes a type without its rules.
-            type_records(view, RULES_NAME_PREFIX).filter(|(topic, r#type, _)| {
-                view.record(&type_record_name(topic, r#type)).is_some()
+            type_records(view, RULES_NAME_PREFIX).filter_map(|(topic, r#type, _)| {
+                view.record(&type_record_name(topic, r#type))?;
+                Some((topic, r#type, stored_rules(view, topic, r#type)?))
             })
         })
     }
@@ -71,7 +72,7 @@ mod tests {
     use tidings_timeline::{Batch, CommandGroup, RecordChange, Settings, StateMachine};
 
     use super::*;
-    use crate::{rules_record, rules_record_name, type_record};
+    use crate::{rules_records, type_record};
 
     #[test]
     fn rules_apply_while_their_type_is_registered() {
@@ -96,8 +97,7 @@ mod tests {
         let fields = r#"{"Topic":"","Type":"","Means":"","Schema":null,"Check":false}"#;
         assert_eq!(record, fields.as_bytes());
         let of_type = type_record_name("Backup", "Failed");
-        let of_rules = rules_record_name("Backup", "Failed");
-        let rules = rules_record(&registered).unwrap();
+        let [(of_rules, rules), _] = rules_records("Backup", "Failed", &registered.rules).unwrap();
         for (name, value, expected) in [
             (&of_type, Some(&record[..]), Severity::Info),
             (&of_rules, rules.as_deref(), Severity::Error),
@@ -111,5 +111,35 @@ mod tests {
         ] {
             assert_eq!(severity_after(name, value), expected);
         }
+    }
+
+    #[test]
+    fn earlier_versions_read_and_replace_the_basic_part_of_rules() {
+        let mut machine = StateMachine::new(Settings::default());
+        let mut rules_after = |name: &str, value: Option<&[u8]>| {
+            let mut group = CommandGroup::new();
+            group
+                .change_record(RecordChange { name, cas: None }, value)
+                .unwrap();
+            let batch = Batch {
+                time: Timestamp::from_unix_micros(1),
+                groups: vec![group.into_bytes()],
+            };
+            machine.apply(&batch).unwrap();
+            stored_rules(&machine.view(), "Deploy", "Done")
+        };
+        let rules = json!({ "title": "Deployed", "change": true });
+        let [(basic, part), (whole, all)] = rules_records("Deploy", "Done", &rules).unwrap();
+        assert_eq!(
+            (&*basic, part.as_deref()),
+            ("rules/Deploy:Done", Some(&br#"{"title":"Deployed"}"#[..]))
+        );
+        assert_eq!(rules_after(&whole, all.as_deref()), None);
+        assert_eq!(
+            rules_after(&basic, part.as_deref()).unwrap(),
+            rules.to_string()
+        );
+        let replaced = br#"{"title":"Done"}"#;
+        assert_eq!(rules_after(&basic, Some(replaced)).unwrap(), replaced[..]);
     }
 }

@@ -22,6 +22,8 @@ pub enum Condition {
     Contains(Attribute, Needle),
     /// Exact: the event has this severity or a higher one.
     AtLeast(Severity),
+    /// Exact: [`Rules::is_change`](crate::Rules::is_change).
+    IsChange,
     /// Necessary: `Key` or one of `FilterKeys` equals the text.
     Key(String),
     /// Necessary: [`Needle::is_in`] the `Id`, or in one of the [`searched_texts`](crate::searched_texts).

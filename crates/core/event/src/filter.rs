@@ -13,6 +13,7 @@ use crate::namespace_set::NamespaceSet;
 use crate::severity::Severity;
 use crate::summary::{CurrentRules, Rules};
 use crate::topic_set::TopicSet;
+use crate::value_filter::ValueFilter;
 
 /// Decides which events a subscriber may see.
 pub trait Visibility: Debug + Send + Sync {
@@ -25,8 +26,8 @@ pub trait Visibility: Debug + Send + Sync {
     }
 }
 
-/// The filter of a subscriber: topics and keys, namespaces, a severity, and an expression. An event must match
-/// all of them, and the subscriber must be permitted to see it.
+/// The filter of a subscriber: topics and keys, namespaces, a severity, values of fields, and an expression. An event
+/// must match all of them, and the subscriber must be permitted to see it.
 #[derive(Clone, Debug)]
 pub struct Filter {
     topics: TopicSet,
@@ -34,6 +35,7 @@ pub struct Filter {
     expression: Option<Expression>,
     /// The lowest severity that matches.
     severity: Severity,
+    values: ValueFilter,
     rules: Rules,
     /// Replaces `rules` if it is set.
     current_rules: Option<Arc<dyn CurrentRules>>,
@@ -69,6 +71,7 @@ impl Filter {
             namespaces,
             expression,
             severity: Severity::Info,
+            values: ValueFilter::default(),
             rules: Rules::default(),
             current_rules: None,
             visibility: None,
@@ -83,6 +86,16 @@ impl Filter {
     /// The lowest severity that matches.
     pub fn severity(&self) -> Severity {
         self.severity
+    }
+
+    /// The same filter with these included and excluded values, instead of its own.
+    pub fn with_values(self, values: ValueFilter) -> Filter {
+        Filter { values, ..self }
+    }
+
+    /// The included and excluded values.
+    pub fn values(&self) -> &ValueFilter {
+        &self.values
     }
 
     /// The same filter with these rules for severities and sentences, instead of the built-in ones.
@@ -119,7 +132,7 @@ impl Filter {
 
     /// Whether topic, keys and namespace of an event are not enough to decide.
     pub fn reads_content(&self) -> bool {
-        self.expression.is_some() || self.severity > Severity::Info
+        self.expression.is_some() || self.severity > Severity::Info || !self.values.is_empty()
     }
 
     /// The same filter for a subscriber who may see only some events.
@@ -164,12 +177,15 @@ impl Filter {
         Condition::all([self.namespaces.condition(), self.topics.condition()])
     }
 
-    /// What the severity and the expression require.
+    /// What the severity, the expression and the values require, except the values of the node: see
+    /// [`ValueFilter::accepts_node`].
     pub fn content_condition(&self) -> Condition {
         let severity =
             (self.severity > Severity::Info).then_some(Condition::AtLeast(self.severity));
         Condition::all(
-            (severity.into_iter()).chain(self.expression.as_ref().map(Expression::condition)),
+            (severity.into_iter())
+                .chain(self.values.conditions())
+                .chain(self.expression.as_ref().map(Expression::condition)),
         )
     }
 
@@ -189,6 +205,7 @@ impl Filter {
     fn matches_content(&self, event: &EventView<'_>, rules: &Rules) -> bool {
         let expression = self.expression.as_ref();
         (self.severity == Severity::Info || rules.severity(event) >= self.severity)
+            && self.values.matches(event, rules)
             && expression.is_none_or(|expression| expression.matches_with(event, rules))
     }
 

@@ -14,12 +14,12 @@ use crate::summary::Rules;
 
 /// Longer values are cut, and end with [`CUT_MARK`].
 const VALUE_BYTES_MAX: usize = 1_024;
-const CUT_MARK: &str = "…";
+pub(crate) const CUT_MARK: &str = "…";
 
 /// Up to this size, a float represents every whole number.
 const EXACT_FLOAT_MAX: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;
 
-const NAMED: [(&str, GroupField); 10] = [
+const NAMED: [(&str, GroupField); 11] = [
     ("topic", GroupField::Topic),
     ("type", GroupField::Type),
     ("namespace", GroupField::Namespace),
@@ -30,6 +30,7 @@ const NAMED: [(&str, GroupField); 10] = [
     ("key", GroupField::Key),
     ("subject", GroupField::Subject),
     ("publisher", GroupField::Publisher),
+    ("change", GroupField::Change),
 ];
 
 /// What events can be grouped by.
@@ -55,6 +56,8 @@ pub enum GroupField {
     Subject,
     /// `Publisher`.
     Publisher,
+    /// `true` or `false`, see [`Rules::is_change`].
+    Change,
     /// A value in the payload.
     Payload(PayloadPath),
 }
@@ -88,6 +91,16 @@ impl GroupField {
             GroupField::Key => event.key(),
             GroupField::Subject => rules.subject(event),
             GroupField::Publisher => event.publisher(),
+            GroupField::Change => {
+                return push_json(
+                    if rules.is_change(event) {
+                        "true"
+                    } else {
+                        "false"
+                    },
+                    out,
+                );
+            }
             GroupField::Payload(path) => {
                 return push_json(path.find(event.payload()).unwrap_or("null"), out);
             }
@@ -105,13 +118,7 @@ impl GroupField {
     /// # Errors
     /// One of them is not a field.
     pub fn parse_list(list: &str) -> Result<Vec<GroupField>, GroupFieldError> {
-        let (mut is_quoted, mut is_escaped) = (false, false);
-        let is_separator = |char: char| {
-            is_quoted ^= char == '"' && !is_escaped;
-            is_escaped = char == '\\' && !is_escaped;
-            char == ',' && !is_quoted
-        };
-        let names = list.split(is_separator).map(str::trim);
+        let names = list.split(outside_quotes(',')).map(str::trim);
         names
             .filter(|name| !name.is_empty())
             .map(str::parse)
@@ -119,7 +126,17 @@ impl GroupField {
     }
 }
 
-fn push_json(json: &str, out: &mut Vec<u8>) {
+/// A pattern that finds a separator, except between double quotes.
+pub(crate) fn outside_quotes(separator: char) -> impl FnMut(char) -> bool {
+    let (mut is_quoted, mut is_escaped) = (false, false);
+    move |char| {
+        is_quoted ^= char == '"' && !is_escaped;
+        is_escaped = char == '\\' && !is_escaped;
+        char == separator && !is_quoted
+    }
+}
+
+pub(crate) fn push_json(json: &str, out: &mut Vec<u8>) {
     if let Some(text) = string_of(json) {
         return push_text(&text, out);
     }

@@ -29,6 +29,7 @@ mod json_cursor;
 mod json_skip;
 mod json_text;
 mod limits;
+mod link_template;
 mod namespace_set;
 mod needle;
 mod new_event;
@@ -40,6 +41,7 @@ mod severity;
 mod summary;
 mod timestamp;
 mod topic_set;
+mod value_filter;
 
 pub use cloudevents::{from_cloudevent, from_cloudevent_batch, to_cloudevent};
 pub use condition::{Attribute, Condition};
@@ -57,6 +59,7 @@ pub use index::Index;
 pub use json_cursor::{fields_of, items_of, string_of};
 pub use json_text::{push_json_string, push_minified};
 pub use limits::Limits;
+pub use link_template::{LinkError, LinkTemplate};
 pub use namespace_set::NamespaceSet;
 pub use needle::{Needle, fold_case};
 pub use new_event::{NewEvent, Stamp};
@@ -64,9 +67,13 @@ pub use payload_path::{PayloadPath, PayloadPathError};
 pub use readable::{NUMBER_BYTES_MAX, check_readable, make_readable};
 pub use search::{SearchError, searched_texts};
 pub use severity::{Severity, SeverityError};
-pub use summary::{CurrentRules, Description, Rule, RuleError, Rules, Summary};
+pub use summary::{
+    CurrentRules, Description, ObjectStatus, Output, Phase, Relation, Rule, RuleError, Rules,
+    Summary,
+};
 pub use timestamp::{TimeText, Timestamp, TimestampError};
 pub use topic_set::TopicSet;
+pub use value_filter::{ValueFilter, ValueFilterError};
 
 /// The line that keeps an idle stream alive; also the first line of every stream.
 ///

@@ -1,4 +1,4 @@
-//! Answers questions about the past: what happened, how often, and what was true then.
+//! Answers questions about the past: what happened, how often, what was true then, and what changed before.
 //!
 //! ```text
 //!  Question ──▶ Past ──for each part of the history──▶ index: which events can match? ──▶ read them ──▶ Filter
@@ -13,6 +13,7 @@ mod background;
 mod count;
 mod diff;
 mod entry_effect;
+mod explain;
 mod index;
 mod limit;
 mod lines;
@@ -30,6 +31,7 @@ mod walk;
 
 pub use count::{CELLS_MAX, Counts, Group, Grouping, Steps};
 pub use diff::{DiffError, DiffQuestion, align};
+pub use explain::{Explainer, ObjectQuestion, StoredEvent};
 pub use index::{IndexConfig, IndexFault, IndexStatus, Indexer, Indexes, verify_indexes};
 pub use limit::Limit;
 pub use moment::{Moment, MomentError};

@@ -130,6 +130,11 @@ impl Entry {
         }
     }
 
+    /// The JSON of the latest event from its topic on. For searches that rule out most entries without parsing them.
+    pub fn body(&self) -> &[u8] {
+        &self.body
+    }
+
     /// Size of the latest event.
     pub fn event_bytes(&self) -> usize {
         self.body.len()

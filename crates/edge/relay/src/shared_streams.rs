@@ -18,7 +18,7 @@ use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use tidings_api::UpstreamFailure;
 use tidings_client::{ClientError, EventStream, From, StreamEvent, StreamRequest};
-use tidings_event::{Filter, Index, Selected, Severity};
+use tidings_event::{Filter, Index, Selected, Severity, ValueFilter};
 use tidings_timeline::{Turn, Turns};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -109,6 +109,7 @@ pub(crate) struct FilterKey {
     pub(crate) namespace: Option<String>,
     pub(crate) expression: Option<String>,
     pub(crate) severity: Severity,
+    pub(crate) values: ValueFilter,
     /// Identifies the subscriber's permissions, which limit what the filter matches.
     pub(crate) caller: String,
 }
@@ -355,10 +356,13 @@ impl ViewUse {
 }
 
 impl FilterView {
-    /// Appends the events of a line that the subscriber may see, and that have its severity. A server has already applied
-    /// the rest of the filter; one of an earlier version would ignore a severity.
+    /// Appends the events of a line that the subscriber may see, and that have its severity and values. A server has
+    /// already applied the rest of the filter; one of an earlier version would ignore these two.
     pub(crate) fn push_visible(&self, line: &[u8], lines: &mut BytesMut) {
-        let part = match self.filter.is_limited() || self.key.severity > Severity::Info {
+        let part = match self.filter.is_limited()
+            || self.key.severity > Severity::Info
+            || !self.key.values.is_empty()
+        {
             false => Selected::All,
             // A line that cannot be parsed is not shown.
             true => self.filter.select(line).unwrap_or(Selected::None),

@@ -72,6 +72,7 @@ impl Subscriptions {
             namespace: request.namespace.clone(),
             expression: request.expression.clone(),
             severity: request.filter.severity(),
+            values: request.filter.values().clone(),
             caller: request.caller,
         };
         let timeout = match self.servers.reachability().is_unreachable() {

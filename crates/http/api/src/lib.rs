@@ -54,7 +54,9 @@ pub use backend::upstream::{
     ForwardResponse, Upstream, UpstreamFailure,
 };
 pub use config::token::Token;
-pub use config::{ApiConfig, ClientShare, HttpConfig, PublishConfig, StateConfig, StreamConfig};
+pub use config::{
+    ApiConfig, ClientShare, HttpConfig, LinkConfig, PublishConfig, StateConfig, StreamConfig,
+};
 pub use protocol::cors::{Origin, OriginError};
 pub use protocol::trusted_proxies::TrustedProxies;
 pub use resources::counters::CounterTask;

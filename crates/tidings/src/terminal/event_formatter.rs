@@ -2,10 +2,10 @@
 
 use std::fmt::Write as _;
 
-use console::{measure_text_width, truncate_str};
+use console::{measure_text_width, strip_ansi_codes, truncate_str};
 use jiff::tz::TimeZone;
 use tidings_client::{DescribedEvent, Description, Severity};
-use tidings_event::{DEFAULT_NAMESPACE, Event};
+use tidings_event::{DEFAULT_NAMESPACE, Event, Output};
 
 use crate::terminal::local_time::in_zone;
 use crate::terminal::output::{Style, TerminalStyle};
@@ -67,7 +67,7 @@ impl EventFormatter {
         }
     }
 
-    /// Appends a line for each event.
+    /// Appends a line for each event. In the history, the last lines of a task follow their event.
     pub fn push(&mut self, events: &[DescribedEvent], out: &mut String) {
         let mut rows = Vec::with_capacity(events.len());
         for found in events {
@@ -76,10 +76,13 @@ impl EventFormatter {
             for (width, (_, cell)) in self.widths.iter_mut().zip(&row.cells) {
                 *width = (*width).max(measure_text_width(cell)).min(COLUMN_WIDTH_MAX);
             }
-            rows.push((&found.event, summary.severity, row));
+            rows.push((&found.event, summary, row));
         }
-        for (event, severity, row) in rows {
-            self.push_line(event, severity, &row, out);
+        for (event, summary, row) in rows {
+            self.push_line(event, summary.severity, &row, out);
+            if self.layout == Layout::History {
+                push_output(&summary.output, self.terminal, out);
+            }
         }
     }
 
@@ -171,6 +174,21 @@ impl EventFormatter {
     }
 }
 
+/// Appends what a program has printed, without its colors. Each line begins with the name of its stream, so that it cannot
+/// look like an event.
+pub fn push_output(output: &[Output], terminal: TerminalStyle, out: &mut String) {
+    for Output { name, text, .. } in output {
+        let name = terminal.paint(
+            Style::Dim,
+            &format!("{} │", printable(&name.to_lowercase())),
+        );
+        for line in text.lines() {
+            let line = strip_ansi_codes(line).replace('\t', "    ");
+            let _ = writeln!(out, "       {name} {}", printable(&line));
+        }
+    }
+}
+
 /// The payload on one line, or nothing if it is empty.
 fn payload_summary(payload: &str) -> String {
     if matches!(payload, "null" | "{}") {
@@ -226,6 +244,15 @@ mod tests {
         let text = format(Layout::History, terminal, frame);
         let failure = "\u{1b}[31m✗ Backup of orders: disk full\u{1b}[0m\n";
         assert!(text.ends_with(failure), "{text}");
+    }
+
+    #[test]
+    fn history_shows_last_lines_as_text() {
+        let frame = r#"{"Events":[{"Index":7,"Topic":"TaskOutput","Type":"TaskFailed","Key":"a","Payload":{"TaskOutput":{
+            "Task":"server","AllocationName":"web.app[0]","Stdout":"","Stderr":"\u001b[31mpanic\u001b[0m\r\n\tat main\u0007\n"}}}]}"#;
+        let text = format(Layout::History, TerminalStyle::PLAIN, frame);
+        let lines = "Last lines of server in web.app[0]\n       stderr │ panic\n       stderr │     at main\\u{7}\n";
+        assert!(text.ends_with(lines), "{text}");
     }
 
     #[test]

@@ -74,6 +74,7 @@ impl Operation {
             .query_with("from", "Where to begin, instead of index. beginning: with the oldest frame. now: with the next frame. snapshot: with every entry of the state as a frame, in the order of ModifyIndex, then a line with the Marker SnapshotEnd, then every later frame.", json!({ "type": "string", "enum": ["beginning", "now", "snapshot"] }))
             .query::<u64>("last_index", "Resume after this index, like Last-Event-ID. Takes precedence over from. With from=snapshot, a new snapshot is sent only if the next frame was removed.")
             .with_filter("A CEL expression over Topic, Type, Key, Namespace, FilterKeys, Index, Id, Time, Node, Source, Publisher and Payload, of at most 2 KiB. The server rejects expressions that could cost more than reading the event: a nested loop must run over a part of the outer loop's item, and patterns must be literals.")
+            .with_values()
             .flag("summary", "Add the field Summary: a readable sentence, the severity, the subject and the node. The formats cloudevents and gluster have no summaries.")
             .flag("progress", "Send heartbeats as {\"Index\":N,\"Events\":[]}: every matching event up to frame N was sent.")
             .flag("strict", "Do not skip frames that are no longer retained: return 410, or end the stream. Return 409 if index is beyond the next one.")

@@ -64,7 +64,7 @@ pub(super) enum Publication {
 /// An event of the timeline.
 #[derive(JsonSchema)]
 #[serde(rename_all = "PascalCase")]
-struct Event {
+pub(crate) struct Event {
     /// The index of its frame.
     index: u64,
     /// The kind of thing. Without a colon, and not `*`.
@@ -110,6 +110,22 @@ pub(crate) struct Summary {
     subject: String,
     /// The node that the event is about; may be empty.
     node: String,
+    /// True for a change, such as a new version of a job. Absent for routine updates.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    change: Option<bool>,
+    /// What a program has printed, if the event has that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    output: Option<Vec<Output>>,
+}
+
+/// Lines that a program has printed.
+#[derive(JsonSchema)]
+#[serde(rename_all = "PascalCase")]
+struct Output {
+    /// The field of the payload, such as `Stderr`.
+    name: String,
+    /// The lines. They can contain control characters.
+    text: String,
 }
 
 /// The events that have one index. `{}` is a heartbeat.

@@ -1,12 +1,18 @@
-//! Questions about the past: pages, counts and differences.
+//! Questions about the past: pages, counts, differences, and what surrounds an event or an object.
 
+mod context;
 mod count;
 mod diff;
+mod facets;
+mod object;
 #[cfg(test)]
 mod operations;
 
+pub use context::{ChangeRelation, EventContext, Link, PrecedingChange, PrecedingChanges};
 pub use count::{CountGroup, CountPart, CountStep, HistoryRates};
 pub use diff::{ChangeKind, Diff, FieldChange, ObjectVersion};
+pub use facets::{Facet, FacetValue, Facets};
+pub use object::{Lane, LaneRelation, Lanes, ObjectHistory, ObjectName, Revision, Span, Tone};
 #[cfg(test)]
 pub(crate) use operations::describe;
 use serde::Deserialize;

@@ -3,7 +3,10 @@
 use schemars::JsonSchema;
 use serde_json::json;
 
-use super::{CountPart, Diff, HistoryPage, HistoryRates};
+use super::{
+    CountPart, Diff, EventContext, Facets, HistoryPage, HistoryRates, Lanes, ObjectHistory,
+    PrecedingChanges,
+};
 use crate::openapi::{Api, DateTime, Operation};
 
 /// A page of the history.
@@ -38,7 +41,7 @@ pub(crate) fn describe(api: &mut Api) {
 
     api.get("/v1/history/count", "countHistory", "Count events exactly, by groups and steps of time.")
         .description("If More is true, the limit on time or groups was reached, and the numbers are exact for the frames From to To. Repeat the request with after=To, and with before set to Newest + 1 of the first response, and add the numbers up.")
-        .query::<String>("by", "Up to 8 fields to group by, separated by commas: topic, type, namespace, source, severity, node, sender, key, subject, publisher, or a path such as Payload.Allocation.JobID. node is the node that the event is about, and sender its field Node.")
+        .query::<String>("by", "Up to 8 fields to group by, separated by commas: topic, type, namespace, source, severity, node, sender, key, subject, publisher, change, or a path such as Payload.Allocation.JobID. node is the node that the event is about, and sender its field Node.")
         .query::<String>("step", "Also count in steps of time of this length, in whole seconds: 5m, 1h, 1d.")
         .query::<String>("origin", "A time at which a step begins. Default: 1970-01-01T00:00:00Z.")
         .query::<std::num::NonZeroU64>("top", "Return only this many groups, the largest. Ignored with after, and if More is true.")
@@ -69,6 +72,54 @@ pub(crate) fn describe(api: &mut Api) {
         .moment()
         .returns::<Diff>()
         .error(404, "There is no such object, or it did not exist yet (no_object). Error.Namespaces lists other namespaces that have it.");
+
+    describe_explanations(api);
+}
+
+/// The operations that explain an incident.
+fn describe_explanations(api: &mut Api) {
+    api.get("/v1/history/facets", "historyFacets", "Count the most frequent values of several fields.")
+        .description("Severity, topic, type, namespace, source, node and change come from the index. Other fields need the events themselves, which takes longer.")
+        .query::<String>("by", "Up to 8 fields, as in /v1/history/count. Each is counted by itself.")
+        .required()
+        .query_with("top", "Number of values of each field.", json!({ "type": "integer", "minimum": 1, "maximum": 1000, "default": 10 }))
+        .with_timeout()
+        .question()
+        .returns::<Facets>();
+
+    api.get(
+        "/v1/history/event",
+        "explainEvent",
+        "Get an event with its objects, its links, and the last lines of its task.",
+    )
+    .with_event()
+    .returns::<EventContext>();
+
+    api.get("/v1/history/changes", "changesBefore", "List what changed before an event.")
+        .description("Lists the changes of the event's objects, of its node and of its namespace, from all sources. Rules decide which events are changes.")
+        .with_event()
+        .query_with("window", "How far to look back from the event's time, at most 7d.", json!({ "type": "string", "default": "30m" }))
+        .query_with("limit", "Maximum number of changes.", json!({ "type": "integer", "minimum": 1, "maximum": 200, "default": 50 }))
+        .returns::<PrecedingChanges>();
+
+    api.get("/v1/history/object", "explainObject", "Get the states and versions of an object, and the states of what belongs to it.")
+        .query::<String>("topic", "The object as TOPIC:KEY, such as Job:web.")
+        .required()
+        .with_namespace("The object's namespace, or * for that of the newest event with this topic and key. An object without one is always found.")
+        .query::<String>("since", "The start of the lanes, in the forms of /v1/history. Default: the start of the history.")
+        .query::<String>("until", "The end of the lanes and of the versions.")
+        .with_clock()
+        .with_lane_limit()
+        .returns::<ObjectHistory>()
+        .error(404, "There is no such object (no_object).")
+        .error(422, "The question has reached its timeout (time_limit).")
+        .error(500, "The history is damaged.");
+
+    api.get("/v1/history/spans", "historySpans", "Get the states over time of the objects that match a filter, such as topic=Alert.")
+        .description("The filter applies to each event, so one that excludes the end of a state makes that state last.")
+        .with_lane_limit()
+        .question()
+        .returns::<Lanes>();
 }
 
 impl Operation {
@@ -90,6 +141,29 @@ impl Operation {
             .error(410, "The answer needs frames that retention has removed (history_too_short). Error.Oldest is the oldest retained frame.")
             .error(422, "The question has reached its timeout (time_limit).")
             .error(500, "The history is damaged.")
+    }
+
+    /// The parameters that name one event, and the errors of questions about it.
+    fn with_event(&mut self) -> &mut Self {
+        self.query::<u64>("index", "The event's index.")
+            .required()
+            .query::<String>(
+                "id",
+                "The event's Id. Default: the first of the frame's most severe events.",
+            )
+            .with_timeout()
+            .error(
+                404,
+                "The history has no such event that the caller may read (no_event).",
+            )
+            .error(422, "The question has reached its timeout (time_limit).")
+            .error(500, "The history is damaged.")
+    }
+
+    fn with_lane_limit(&mut self) -> &mut Self {
+        let schema = json!({ "type": "integer", "minimum": 1, "maximum": 1000, "default": 100 });
+        self.query_with("limit", "Maximum number of lanes.", schema)
+            .with_timeout()
     }
 
     fn with_clock(&mut self) -> &mut Self {

@@ -31,6 +31,12 @@ impl Operation {
         self.query::<Vec<String>>("topic", "As for the event stream; may be repeated.")
             .with_namespace("A namespace, or * for all.")
             .with_filter("A CEL expression, as for the event stream.")
+            .with_values()
+    }
+
+    pub(crate) fn with_values(&mut self) -> &mut Self {
+        self.query::<Vec<String>>("include", "FIELD=VALUE, with a field as in by of /v1/history/count: only events with this value. The value is text, or JSON as in a count. May be repeated: a field must have one of its included values.")
+            .query::<Vec<String>>("exclude", "FIELD=VALUE: only events without this value. May be repeated, up to 64 times together with include.")
     }
 
     pub(crate) fn with_namespace(&mut self, description: &str) -> &mut Self {

@@ -38,6 +38,23 @@ pub struct Description {
     pub subject: String,
     /// The node that the event is about. Empty if there is none.
     pub node: String,
+    /// Whether the event is a change, such as a new version of a job, and not a routine update of a status.
+    #[serde(rename = "Change", skip_serializing_if = "std::ops::Not::not")]
+    pub is_change: bool,
+    /// What a program has printed, if the event has that.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub output: Vec<Output>,
+}
+
+/// Lines that a program has printed. They can contain control characters.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct Output {
+    /// The field of the payload, such as `Stderr`.
+    pub name: String,
+    /// The lines. Never empty.
+    pub text: String,
 }
 
 impl fmt::Display for Summary {

@@ -39,7 +39,8 @@ pub(super) struct Facts<'a> {
     pub(super) r#type: Cow<'a, str>,
     key: Cow<'a, str>,
     pub(super) node: Cow<'a, str>,
-    source: Cow<'a, str>,
+    pub(super) namespace: Cow<'a, str>,
+    pub(super) source: Cow<'a, str>,
     pub(super) payload: &'a str,
 }
 
@@ -50,6 +51,7 @@ impl<'a> Facts<'a> {
             r#type: event.type_(),
             key: event.key(),
             node: event.node(),
+            namespace: event.namespace(),
             source: event.source(),
             payload: event.payload(),
         }
@@ -61,6 +63,7 @@ impl<'a> Facts<'a> {
             r#type: Cow::from(&event.r#type),
             key: Cow::from(&event.key),
             node: Cow::from(&event.node),
+            namespace: Cow::from(&event.namespace),
             source: Cow::from(&event.source),
             payload: event.payload.get(),
         }
@@ -72,6 +75,7 @@ impl<'a> Facts<'a> {
             r#type: "".into(),
             key: key.into(),
             node: "".into(),
+            namespace: "".into(),
             source: "".into(),
             payload,
         }

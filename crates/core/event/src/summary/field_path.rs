@@ -35,6 +35,10 @@ impl FieldPath {
         self.steps.len()
     }
 
+    pub(super) fn last_name(&self) -> &str {
+        self.steps.last().map_or("", |step| &step.name)
+    }
+
     /// Whether it compares a value.
     pub(super) fn has_comparison(&self) -> bool {
         self.steps.iter().any(|step| !step.wanted.is_empty())

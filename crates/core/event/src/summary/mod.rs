@@ -1,7 +1,8 @@
-//! What rules derive from an event: a readable sentence, a severity, its subject, and the node that it is about.
+//! What rules derive from an event: a readable sentence, a severity, its subject, the node that it is about,
+//! whether it is a change, the state of its object, and the objects that it belongs to.
 //!
 //! ```text
-//! built-in rules ─────┐                          ┌─▶ Severity, subject, node
+//! built-in rules ─────┐                          ┌─▶ Severity, subject, node, ObjectStatus, Relation
 //!                     ├─▶ Rule ─▶ Rules ─▶ Facts ┤
 //! registered types ───┘                          └─▶ Summary ─▶ Description
 //! ```
@@ -15,7 +16,9 @@ mod description;
 mod facts;
 mod field_path;
 mod json_value;
+mod object_status;
 mod part;
+mod relation;
 mod rule;
 mod rule_error;
 mod rule_file;
@@ -25,7 +28,9 @@ mod scope;
 mod template;
 mod value_text;
 
-pub use description::{Description, Summary};
+pub use description::{Description, Output, Summary};
+pub use object_status::{ObjectStatus, Phase};
+pub use relation::Relation;
 pub use rule::Rule;
 pub use rule_error::RuleError;
 pub use rule_set::{CurrentRules, Rules};

@@ -13,6 +13,8 @@ pub(super) struct Part {
     pub(super) required: Vec<Field>,
     /// None of these fields may be set.
     pub(super) excluded: Vec<Field>,
+    /// These fields must have the same value.
+    pub(super) same: Option<Box<[Field; 2]>>,
     pub(super) content: Content,
     /// A string without which a payload cannot complete the part.
     pub(super) marker: Option<Marker>,
@@ -44,6 +46,7 @@ impl Part {
             selection: Selection::Current,
             required: Vec::new(),
             excluded: Vec::new(),
+            same: None,
             content: Content::Text(template),
             marker: None,
         }
@@ -70,7 +73,7 @@ impl Part {
             return None;
         };
         match (&template.pieces[..], &self.required[..], &self.excluded[..]) {
-            ([Piece::Text(text)], [], []) => Some(text),
+            ([Piece::Text(text)], [], []) if self.same.is_none() => Some(text),
             _ => None,
         }
     }

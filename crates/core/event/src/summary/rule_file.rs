@@ -8,11 +8,7 @@ use serde_json::value::RawValue;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// Increase it when the same rules give other results, so that indexes of the history are built again.
-const LANGUAGE_VERSION: u64 = 1;
-
-/// Earlier versions hashed the same rules as a single file. This mask turns the hash of the separate files into that
-/// hash, so that an upgrade keeps the indexes of the history. It can be removed with the next change of a rule.
-const HASH_MASK: u64 = 0x6b0e_7c31_fd05_2246;
+const LANGUAGE_VERSION: u64 = 2;
 
 pub(super) static RULE_FILES: LazyLock<Vec<RuleFile>> = LazyLock::new(|| {
     let parse = |json: &&'static str| serde_json::from_str(json).expect("a test parses the rules");
@@ -27,7 +23,8 @@ pub(super) struct RuleFile {
     pub(super) copied_source: Option<&'static str>,
     /// The key that the source gives to events without a subject.
     pub(super) no_key: Option<&'static str>,
-    /// By `Topic/Type`, `Topic/Type,Type` or `Topic`; `*` is for all events.
+    /// By `Topic/Type`, `Topic/Type,Type` `Topic` or `Prefix*`; `@NAME` is for the events of a `Source`,
+    /// and `*` for all events.
     pub(super) rules: BTreeMap<&'static str, &'static RawValue>,
 }
 
@@ -35,5 +32,5 @@ pub(super) struct RuleFile {
 pub(super) fn hash_of_files() -> u64 {
     let add = |hash, json: &&str| xxh3_64_with_seed(json.as_bytes(), hash);
     let files = tidings_built_in_rules::FILES.iter();
-    files.fold(LANGUAGE_VERSION, add) ^ HASH_MASK
+    files.fold(LANGUAGE_VERSION, add)
 }

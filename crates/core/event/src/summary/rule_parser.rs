@@ -11,8 +11,8 @@ use super::rule_error::RuleError;
 use super::template::{Field, Piece, Template};
 use super::value_text::Form;
 
-/// Maximum number of names in all paths and fields of a rule. The largest built-in rule has about 70.
-const NAMES_MAX: usize = 100;
+/// Maximum number of names in all paths and fields of a rule. The largest built-in rule has about 90.
+const NAMES_MAX: usize = 200;
 /// How deep `first` may be nested.
 const DEPTH_MAX: usize = 4;
 
@@ -43,9 +43,24 @@ pub(super) fn fields_of<'a>(
     }
 }
 
-fn text_of<'a>(value: &'a Value, at: &str) -> Result<&'a str, RuleError> {
+pub(super) fn text_of<'a>(value: &'a Value, at: &str) -> Result<&'a str, RuleError> {
     let text = value.as_str().filter(|text| !text.is_empty());
     text.ok_or_else(|| RuleError::new(at, "expected a string that is not empty"))
+}
+
+/// Parses each item of a list, or a single one.
+pub(super) fn list_of<T>(
+    value: Option<&Value>,
+    at: &str,
+    mut parse: impl FnMut(&Value, &str) -> Result<T, RuleError>,
+) -> Result<Vec<T>, RuleError> {
+    match value {
+        None => Ok(Vec::new()),
+        Some(Value::Array(items)) => (items.iter().enumerate())
+            .map(|(number, item)| parse(item, &format!("{at}/{number}")))
+            .collect(),
+        Some(item) => Ok(vec![parse(item, at)?]),
+    }
 }
 
 impl RuleParser {
@@ -55,30 +70,16 @@ impl RuleParser {
         value: Option<&Value>,
         at: &str,
     ) -> Result<Vec<Part>, RuleError> {
-        match value {
-            None => Ok(Vec::new()),
-            Some(Value::Array(parts)) => {
-                let parts = parts.iter().enumerate();
-                let parts = parts.map(|(number, part)| self.part(part, &format!("{at}/{number}")));
-                parts.collect()
-            }
-            Some(part) => Ok(vec![self.part(part, at)?]),
-        }
+        list_of(value, at, |part, at| self.part(part, at))
     }
 
     fn part(&mut self, value: &Value, at: &str) -> Result<Part, RuleError> {
         if value.is_string() {
             return Ok(Part::of(self.template(text_of(value, at)?, at)?));
         }
-        let known = ["text", "first", "if", "unless", "each", "with"];
+        let known = ["text", "first", "if", "unless", "same", "each", "with"];
         let fields = fields_of(value, &known, at)?;
         let inner = |name| format!("{at}/{name}");
-        let selection = match (fields.get("each"), fields.get("with")) {
-            (None, None) => Selection::Current,
-            (Some(path), None) => Selection::Each(self.path_in(path, &inner("each"))?),
-            (None, Some(path)) => Selection::With(self.path_in(path, &inner("with"))?),
-            _ => return Err(RuleError::new(at, "use either each or with, not both")),
-        };
         let content = match (fields.get("text"), fields.get("first")) {
             (Some(text), None) => {
                 let at = inner("text");
@@ -87,13 +88,52 @@ impl RuleParser {
             (None, Some(parts)) => Content::First(self.alternatives(parts, &inner("first"))?),
             _ => return Err(RuleError::new(at, "a part needs either text or first")),
         };
+        self.part_with(content, fields, at)
+    }
+
+    /// Parses the conditions and the selection of a part that has this content.
+    pub(super) fn part_with(
+        &mut self,
+        content: Content,
+        fields: &Map<String, Value>,
+        at: &str,
+    ) -> Result<Part, RuleError> {
+        let inner = |name| format!("{at}/{name}");
+        let selection = match (fields.get("each"), fields.get("with")) {
+            (None, None) => Selection::Current,
+            (Some(path), None) => Selection::Each(self.path_in(path, &inner("each"))?),
+            (None, Some(path)) => Selection::With(self.path_in(path, &inner("with"))?),
+            _ => return Err(RuleError::new(at, "use either each or with, not both")),
+        };
+        let same = fields.get("same").map(|it| self.pair(it, &inner("same")));
         Ok(Part {
             selection,
+            same: same.transpose()?,
             required: self.condition(fields.get("if"), &inner("if"))?,
             excluded: self.condition(fields.get("unless"), &inner("unless"))?,
             content,
             marker: None,
         })
+    }
+
+    fn pair(&mut self, value: &Value, at: &str) -> Result<Box<[Field; 2]>, RuleError> {
+        let Some([one, other]) = value.as_array().map(Vec::as_slice) else {
+            return Err(RuleError::new(at, "expected a list of two paths"));
+        };
+        let mut field = |value| self.field(text_of(value, at)?, at);
+        Ok(Box::new([field(one)?, field(other)?]))
+    }
+
+    /// Parses a field of an object that is a text with fields. `None` if it is absent.
+    pub(super) fn template_in(
+        &mut self,
+        fields: &Map<String, Value>,
+        name: &str,
+        at: &str,
+    ) -> Result<Option<Template>, RuleError> {
+        let at = format!("{at}/{name}");
+        let text = fields.get(name).map(|it| text_of(it, &at)).transpose()?;
+        text.map(|text| self.template(text, &at)).transpose()
     }
 
     fn alternatives(&mut self, parts: &Value, at: &str) -> Result<Vec<Part>, RuleError> {
@@ -155,14 +195,21 @@ impl RuleParser {
     }
 
     fn field(&mut self, name: &str, at: &str) -> Result<Field, RuleError> {
+        if let Some((name, wanted)) = name.split_once('=').filter(|_| name.starts_with('@')) {
+            let wanted = wanted.split(',').map(str::to_owned).collect();
+            return Ok(Field::OneOf(Box::new(self.field(name, at)?), wanted));
+        }
         let field = match name {
+            "@Topic" => Field::Topic,
+            "@Type" => Field::Type,
+            "@Namespace" => Field::Namespace,
             "@Key" => Field::Key,
             "@Node" => Field::Node,
             "@Action" => Field::Action,
             "@Name" => Field::Name,
             "@Value" => Field::Value,
             _ if name.starts_with('@') => {
-                let known = "@Key, @Node, @Action, @Name or @Value";
+                let known = "@Key, @Topic, @Type, @Namespace, @Node, @Action, @Name or @Value";
                 return Err(RuleError::new(
                     at,
                     format!("unknown field {name:?}; use {known}"),

@@ -9,11 +9,14 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::description::{Description, Summary};
 use super::facts::{ACTIONS, Facts, may_state_severity};
+use super::object_status::ObjectStatus;
+use super::relation::Relation;
 use super::rule::Rule;
 use super::rule_file::{RULE_FILES, hash_of_files};
 use crate::event::Event;
 use crate::frame_view::{EventView, FrameError, FrameWalk};
 use crate::json_text::is_plain;
+use crate::link_template::{DerivedField, LinkTemplate};
 use crate::severity::Severity;
 
 /// Size of a typical `Summary`, for which buffers reserve memory.
@@ -30,8 +33,8 @@ type RulesByType = BTreeMap<String, BTreeMap<String, Arc<Rule>>>;
 
 /// The built-in rules and those of registered types. Immutable, and cheap to clone.
 ///
-/// Sentence, severity, subject and node each come from the first rule that has a result: that of the registered type, then
-/// the built-in ones of the type, of the topic, and of all events.
+/// Each result, such as the sentence or the severity, comes from the first rule that has one: that of the registered type,
+/// then the built-in ones of the source, of the type, of the topic, of its prefix, and of all events.
 #[derive(Clone)]
 pub struct Rules {
     registered: Arc<RulesByType>,
@@ -46,6 +49,9 @@ pub trait CurrentRules: fmt::Debug + Send + Sync {
 
 struct BuiltIn {
     topics: BTreeMap<String, TopicRules>,
+    sources: BTreeMap<String, Arc<Rule>>,
+    /// By the beginning of their topics.
+    prefixes: Vec<(String, Arc<Rule>)>,
     of_all: Option<Arc<Rule>>,
     hash: u64,
 }
@@ -59,9 +65,21 @@ struct TopicRules {
 impl BuiltIn {
     fn parse() -> BuiltIn {
         let mut topics = BTreeMap::<String, TopicRules>::new();
+        let (mut sources, mut prefixes) = (BTreeMap::new(), Vec::new());
         for (name, rule) in RULE_FILES.iter().flat_map(|file| &file.rules) {
             let rule = serde_json::from_str(rule.get()).expect("a raw value is JSON");
             let rule = Arc::new(Rule::parse_built_in(&rule).expect("a test parses the rules"));
+            if let Some(source) = name.strip_prefix('@') {
+                // Counters know the severity of most types without reading their events.
+                assert!(!rule.has_severity(), "{name} cannot have a severity");
+                let other = sources.insert(source.to_owned(), rule);
+                assert!(other.is_none(), "{name} has two built-in rules");
+                continue;
+            }
+            if let Some(prefix) = name.strip_suffix('*').filter(|it| !it.is_empty()) {
+                prefixes.push((prefix.to_owned(), rule));
+                continue;
+            }
             let (topic, types) = name.split_once('/').unwrap_or((name, ""));
             let of_topic = topics.entry(topic.to_owned()).or_default();
             if types.is_empty() {
@@ -77,6 +95,8 @@ impl BuiltIn {
         BuiltIn {
             of_all: topics.remove("*").and_then(|rules| rules.of_topic),
             topics,
+            sources,
+            prefixes,
             hash: hash_of_files(),
         }
     }
@@ -134,7 +154,7 @@ impl Rules {
     /// The severity of all events of a type whose publishers state none. `None` if it depends on their content.
     pub fn fixed_severity(&self, topic: &str, r#type: &str) -> Option<Severity> {
         let rule = self
-            .rules_of(topic, r#type)
+            .rules_of("", topic, r#type)
             .find(|rule| rule.has_severity());
         rule.map_or(Some(Severity::Info), Rule::fixed_severity)
     }
@@ -153,6 +173,58 @@ impl Rules {
     /// The readable name of an event's object, such as `web.app[0]`; its key if no rule names one.
     pub fn subject<'a>(&'a self, event: &EventView<'a>) -> Cow<'a, str> {
         self.subject_of(&Facts::of_view(event))
+    }
+
+    /// Whether an event is a change, such as a new version of a job, and not a routine update of a status.
+    pub fn is_change(&self, event: &EventView<'_>) -> bool {
+        self.is_change_of(&Facts::of_view(event))
+    }
+
+    /// The state that an event reports of its object. `None` if no rule names one.
+    pub fn status<'a>(&'a self, event: &EventView<'a>) -> Option<ObjectStatus<'a>> {
+        let event = Facts::of_view(event);
+        self.rules_for(&event).find_map(|rule| rule.status(&event))
+    }
+
+    /// The other objects that an event is about or belongs to.
+    pub fn relations<'a>(&'a self, event: &EventView<'a>) -> Vec<Relation<'a>> {
+        let event = Facts::of_view(event);
+        let mut relations = self.rules_for(&event).map(|rule| rule.relations(&event));
+        relations.find(|it| !it.is_empty()).unwrap_or_default()
+    }
+
+    /// Whether an event has lines that a program has printed.
+    pub fn has_output(&self, event: &EventView<'_>) -> bool {
+        let event = Facts::of_view(event);
+        self.rules_for(&event)
+            .any(|rule| !rule.output(&event).is_empty())
+    }
+
+    /// Whether the payload is a whole object, so that it can be compared with the previous event of its key.
+    pub fn has_whole_object(&self, event: &EventView<'_>) -> bool {
+        self.rules_for(&Facts::of_view(event)).any(Rule::has_object)
+    }
+
+    /// The name and the address of each link that a rule gives for an event.
+    pub fn links<'a>(&'a self, event: &EventView<'a>) -> Vec<(String, String)> {
+        let facts = Facts::of_view(event);
+        let links = self.rules_for(&facts).flat_map(|rule| rule.links(&facts));
+        let value_of = |field: &_| self.value_of(field, event);
+        links
+            .filter_map(|(name, address)| Some((name, address.fill(event, &value_of)?)))
+            .collect()
+    }
+
+    /// The address of a link for an event. `None` if the event lacks one of its fields.
+    pub fn address(&self, link: &LinkTemplate, event: &EventView<'_>) -> Option<String> {
+        link.fill(event, &|field| self.value_of(field, event))
+    }
+
+    fn value_of(&self, field: &DerivedField, event: &EventView<'_>) -> String {
+        match field {
+            DerivedField::Node => self.node(event).into_owned(),
+            DerivedField::Subject => self.subject(event).into_owned(),
+        }
     }
 
     /// A readable sentence about an event. `None` if no rule makes one.
@@ -227,6 +299,10 @@ impl Rules {
             .iter()
             .map(|it| format!("\"Topic\":\"{it}\""))
             .collect();
+        let sources = BUILT_IN.sources.iter().filter(|(_, rule)| adds_word(rule));
+        markers.extend(sources.map(|(source, _)| format!("\"Source\":\"{source}\"")));
+        let prefixes = BUILT_IN.prefixes.iter().filter(|(_, rule)| adds_word(rule));
+        markers.extend(prefixes.map(|(prefix, _)| format!("\"Topic\":\"{prefix}")));
         if BUILT_IN.of_all.as_ref().is_some_and(adds_word) {
             markers.push("\"Means\":".to_owned());
         }
@@ -245,21 +321,28 @@ impl Rules {
 
     /// The rules for an event, in the order in which they apply.
     fn rules_for<'a>(&'a self, event: &Facts<'_>) -> impl Iterator<Item = &'a Rule> + use<'a> {
-        self.rules_of(&event.topic, &event.r#type)
+        self.rules_of(&event.source, &event.topic, &event.r#type)
     }
 
     fn rules_of<'a>(
         &'a self,
+        source: &str,
         topic: &str,
         r#type: &str,
     ) -> impl Iterator<Item = &'a Rule> + use<'a> {
         let built_in: &'static BuiltIn = &BUILT_IN;
         let registered = self.registered_rule(topic, r#type);
+        let of_prefix = built_in
+            .prefixes
+            .iter()
+            .find(|(it, _)| topic.starts_with(it.as_str()));
         let topic = built_in.topics.get(topic);
         let rules = [
             registered,
+            built_in.sources.get(source),
             topic.and_then(|topic| topic.of_types.get(r#type)),
             topic.and_then(|topic| topic.of_topic.as_ref()),
+            of_prefix.map(|(_, rule)| rule),
             built_in.of_all.as_ref(),
         ];
         rules.into_iter().flatten().map(|rule| &**rule)
@@ -268,6 +351,10 @@ impl Rules {
     fn severity_of<'a>(&'a self, event: &Facts<'a>) -> Severity {
         let derived = || self.rules_for(event).find_map(|rule| rule.severity(event));
         event.stated_severity().or_else(derived).unwrap_or_default()
+    }
+
+    fn is_change_of<'a>(&'a self, event: &Facts<'a>) -> bool {
+        self.rules_for(event).find_map(|rule| rule.is_change(event)) == Some(true)
     }
 
     fn node_of<'a>(&'a self, event: &Facts<'a>) -> Cow<'a, str> {
@@ -297,7 +384,10 @@ impl Rules {
             node: self.node_of(event).into_owned(),
             ..Summary::default()
         });
+        let mut output = self.rules_for(event).map(|rule| rule.output(event));
         Description {
+            is_change: self.is_change_of(event),
+            output: output.find(|it| !it.is_empty()).unwrap_or_default(),
             sentence: summary.to_string(),
             title: summary.title,
             details: summary.details,

@@ -61,10 +61,16 @@ impl<'a, 's> Scope<'a, 's> {
 
     /// Calls `wants_more` with the complete texts of a part, until it returns false.
     fn visit<'r: 'a>(self, part: &'r Part, wants_more: &mut dyn FnMut(Cow<'a, str>) -> bool) {
+        self.for_each_scope(part, &mut |scope| {
+            scope.content(part).is_none_or(&mut *wants_more)
+        });
+    }
+
+    /// Calls `visit` with the scope of each object that a part selects, until it returns false.
+    pub(super) fn for_each_scope(self, part: &Part, visit: &mut dyn FnMut(Scope<'a, '_>) -> bool) {
         if self.event.may_have(part.marker.as_ref()).is_none() {
             return;
         }
-        let mut visit = |scope: Scope<'a, '_>| scope.content(part).is_none_or(&mut *wants_more);
         match &part.selection {
             Selection::Current => visit(self),
             Selection::With(path) => {
@@ -94,9 +100,14 @@ impl<'a, 's> Scope<'a, 's> {
     }
 
     /// The text of a part, if its conditions hold and it is complete.
-    fn content<'r: 'a>(self, part: &'r Part) -> Option<Cow<'a, str>> {
+    pub(super) fn content<'r: 'a>(self, part: &'r Part) -> Option<Cow<'a, str>> {
         let holds = |fields: &[Field]| fields.iter().any(|field| self.is_set(field));
         if !(part.required.is_empty() || holds(&part.required)) || holds(&part.excluded) {
+            return None;
+        }
+        if let Some([one, other]) = part.same.as_deref()
+            && self.text(one, Form::Plain)? != self.text(other, Form::Plain)?
+        {
             return None;
         }
         match &part.content {
@@ -116,7 +127,7 @@ impl<'a, 's> Scope<'a, 's> {
         }
     }
 
-    fn find(self, path: &FieldPath) -> Option<JsonValue<'a>> {
+    pub(super) fn find(self, path: &FieldPath) -> Option<JsonValue<'a>> {
         path.find(self.object, self.fields)
     }
 
@@ -148,6 +159,16 @@ impl<'a, 's> Scope<'a, 's> {
 
     fn text(self, field: &Field, form: Form) -> Option<Cow<'a, str>> {
         match field {
+            Field::Topic => form.of_text(self.event.topic.clone()),
+            Field::Type => form.of_text(self.event.r#type.clone()),
+            Field::Namespace => form.of_text(self.event.namespace.clone()),
+            Field::OneOf(field, wanted) => {
+                let text = self.text(field, Form::Plain)?;
+                wanted
+                    .iter()
+                    .any(|it| *it == text)
+                    .then(|| form.of_text(text))?
+            }
             Field::Key => form.of_text(self.event.key()),
             Field::Node => form.of_text(self.event.node.clone()),
             Field::Action => form.of_text(self.event.action().into()),

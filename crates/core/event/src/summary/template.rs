@@ -18,7 +18,10 @@ pub(super) enum Piece {
 /// What a name in braces or in a condition stands for.
 #[derive(Debug)]
 pub(super) enum Field {
+    Topic,
+    Type,
     Key,
+    Namespace,
     /// The sender of the event.
     Node,
     /// What happened, according to the event's type.
@@ -28,6 +31,8 @@ pub(super) enum Field {
     /// The current item or object.
     Value,
     Path(FieldPath),
+    /// A field of the event, if it has one of these values.
+    OneOf(Box<Field>, Vec<String>),
 }
 
 impl Template {

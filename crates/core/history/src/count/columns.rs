@@ -40,7 +40,12 @@ impl ColumnCount {
         frames: &Range<Index>,
         grouping: &Grouping,
     ) -> Result<(Option<ColumnCount>, Vec<Index>), Unusable> {
-        let needs_rules = |field: &_| matches!(field, GroupField::Severity | GroupField::Node);
+        let needs_rules = |field: &_| {
+            matches!(
+                field,
+                GroupField::Severity | GroupField::Node | GroupField::Change
+            )
+        };
         let has_values = grouping.by.iter().all(is_in_columns)
             && (!grouping.by.iter().any(needs_rules) || part.has_rules(plan.rules())?);
         if !has_values {
@@ -84,8 +89,12 @@ impl ColumnCount {
         for shape in shapes {
             let texts = grouping.by.iter().map(|field| text_of(shape, field));
             let kind = known.entry(texts.collect()).or_insert_with_key(|texts| {
+                let value = |(field, text): (&GroupField, &&str)| match field {
+                    GroupField::Change => text.as_bytes().to_vec(),
+                    _ => json_of(text),
+                };
                 self.kinds
-                    .push(texts.iter().map(|it| json_of(it)).collect());
+                    .push(grouping.by.iter().zip(texts).map(value).collect());
                 self.kinds.len() as u32 - 1
             });
             self.kind_of_shape.push(*kind);
@@ -164,9 +173,12 @@ impl ColumnCount {
     }
 }
 
-fn is_in_columns(field: &GroupField) -> bool {
-    use GroupField::{Namespace, Node, Severity, Source, Topic, Type};
-    matches!(field, Namespace | Node | Severity | Source | Topic | Type)
+pub(super) fn is_in_columns(field: &GroupField) -> bool {
+    use GroupField::{Change, Namespace, Node, Severity, Source, Topic, Type};
+    matches!(
+        field,
+        Change | Namespace | Node | Severity | Source | Topic | Type
+    )
 }
 
 fn text_of<'a>(shape: &'a Shape, field: &GroupField) -> &'a str {
@@ -176,6 +188,8 @@ fn text_of<'a>(shape: &'a Shape, field: &GroupField) -> &'a str {
         GroupField::Type => &shape.r#type,
         GroupField::Source => &shape.source,
         GroupField::Severity => shape.severity().as_str(),
+        GroupField::Change if shape.is_change() => "true",
+        GroupField::Change => "false",
         _ => "",
     }
 }

@@ -23,13 +23,13 @@ type Fields<'a> = BTreeMap<String, &'a RawValue>;
 
 /// The differences between two payloads.
 #[derive(Debug, Default)]
-pub(super) struct Comparison {
+pub(crate) struct Comparison {
     /// Sorted by the names of fields, and in the order of lists.
-    pub(super) changes: Vec<FieldChange>,
+    pub(crate) changes: Vec<FieldChange>,
     /// Number of changes in fields that change by themselves.
     pub(super) hidden: u64,
     /// Number of changes beyond the limit.
-    pub(super) omitted: u64,
+    pub(crate) omitted: u64,
     bytes: usize,
     path: String,
 }
@@ -44,7 +44,7 @@ enum Showing {
 
 impl Comparison {
     /// Compares two payloads; `null` has no fields. With `all`, nothing is hidden.
-    pub(super) fn new(old: &str, new: &str, all: bool) -> Comparison {
+    pub(crate) fn new(old: &str, new: &str, all: bool) -> Comparison {
         let mut comparison = Comparison::default();
         let showing = match all {
             true => Showing::All,

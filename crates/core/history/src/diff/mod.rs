@@ -21,7 +21,7 @@ use crate::entry_effect::Effect;
 use crate::moment::{Moment, MomentError, scan_completely, visible_events};
 use crate::{Limit, Past};
 pub use align::align;
-use comparison::Comparison;
+pub(crate) use comparison::Comparison;
 
 /// Number of other namespaces that an error names.
 const NAMESPACES_MAX: usize = 10;

@@ -4,9 +4,10 @@
 //! `MinHealthyTime`, `StartTime`.
 
 /// Names in lower case, without `_` and `-`.
-const NAMES: [&str; 31] = [
+const NAMES: [&str; 32] = [
     // Indexes and counters of changes.
     "originindex",
+    "origindigest",
     "snapshotindex",
     "raftindex",
     "ltime",

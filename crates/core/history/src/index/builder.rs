@@ -140,7 +140,16 @@ impl<'a> PartBuilder<'a> {
             surplus: number.saturating_sub(frames as u32),
         };
         let filter_keys = event.filter_keys();
-        for key in filter_keys.iter().chain([&event.key()]) {
+        let relations = self.rules.relations(event);
+        let related = relations.iter().map(|relation| &relation.key);
+        // Other sources know a node by its name, and not by its key.
+        let own_name = (!node.is_empty() && self.rules.subject(event) == node).then_some(&node);
+        for key in filter_keys
+            .iter()
+            .chain([&event.key()])
+            .chain(related)
+            .chain(own_name)
+        {
             self.keys.push((keys::hash_of(key), number));
         }
         let id = event.id();
@@ -177,7 +186,8 @@ impl<'a> PartBuilder<'a> {
             // UTF-8 never has this byte.
             self.name.push(0xff);
         }
-        self.name.push(severity);
+        let is_change = self.rules.is_change(event);
+        self.name.extend([severity, u8::from(is_change)]);
         let Shapes { shapes, topics } = &mut self.shapes;
         number_of(&mut self.shape_numbers, &self.name, || {
             let topic_name = &self.name[..namespace.len() + 1 + topic.len()];
@@ -188,7 +198,7 @@ impl<'a> PartBuilder<'a> {
                 });
             });
             shapes.push(Shape {
-                fingerprint: self.rules.fingerprint(&topic, &r#type),
+                fingerprint: (self.rules.fingerprint(&topic, &r#type) & !1) | u64::from(is_change),
                 namespace: namespace.into_owned(),
                 topic: topic.into_owned(),
                 r#type: r#type.into_owned(),

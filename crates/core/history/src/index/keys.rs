@@ -1,4 +1,4 @@
-//! The events of each key and filter key.
+//! The events of each key, filter key, and key of a relation.
 //!
 //! One section has the hashes of the keys in ascending order, 4 bytes each. The nth hash has the nth list of the
 //! postings.

@@ -9,9 +9,9 @@
 //!
 //! | section | contents |
 //! | --- | --- |
-//! | shapes, and a column of them | namespace, topic, type, source and severity of each event |
+//! | shapes, and a column of them | namespace, topic, type, source and severity of each event, and whether it is a change |
 //! | columns of times, nodes and frames | the second, the node that it is about, and the frame of each event |
-//! | keys | for the hash of each key and filter key, its events |
+//! | keys | for the hash of each key, filter key and key of a relation, its events |
 //! | words, codes | for each token of the events' texts, the blocks of events that have it |
 //! | IDs | the generated IDs, which searches match too |
 //!

@@ -92,6 +92,7 @@ pub(super) fn shape_match(condition: &Condition, shape: &Shape) -> Match {
             text_of(attribute).map_or(Match::Maybe, |it| Match::from(needle.is_in(it)))
         }
         Condition::AtLeast(severity) => Match::from(shape.severity() >= *severity),
+        Condition::IsChange => Match::from(shape.is_change()),
         Condition::Unknown | Condition::Key(_) | Condition::Text(_) => Match::Maybe,
     }
 }

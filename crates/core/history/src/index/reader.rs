@@ -44,8 +44,7 @@ impl PartReader<'_> {
         if agreeing.load(Ordering::Relaxed) == version_of(rules) {
             return Ok(true);
         }
-        let agree = (self.shapes()?.shapes.iter())
-            .all(|shape| shape.fingerprint == rules.fingerprint(&shape.topic, &shape.r#type));
+        let agree = self.shapes()?.shapes.iter().all(|it| it.has_rules(rules));
         if agree {
             agreeing.store(version_of(rules), Ordering::Relaxed);
         }

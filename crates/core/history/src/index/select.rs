@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use fixedbitset::FixedBitSet;
 use memchr::memmem::Finder;
-use tidings_event::{Attribute, Condition, Index, Needle};
+use tidings_event::{Attribute, Condition, GroupField, Index, Needle};
 
 use super::column::{Chunk, Column};
 use super::dictionary::{BLOCK_EVENTS, find_tokens, may_have};
@@ -266,10 +266,13 @@ impl Selector<'_> {
         }
     }
 
-    /// Decides about each event by its shape and its second.
+    /// Decides about each event by its shape, its node and its second.
     fn divide(&self, events: &FixedBitSet) -> Result<Selection, Unusable> {
         let (mut possible, mut certain) = (events.clone(), events.clone());
         self.restrict_by_shape(&mut possible, &mut certain, |shape| self.shape_match(shape))?;
+        if self.plan.filter.values().has(&GroupField::Node) {
+            self.restrict_by_node(&mut possible, &mut certain)?;
+        }
         let (wanted, (earliest, latest)) = (&self.plan.micros, self.part.part.header.micros);
         if !wanted.contains(&earliest) || !wanted.contains(&latest) {
             let first_second = self.part.seconds().start;
@@ -286,6 +289,30 @@ impl Selector<'_> {
             certain,
             uncertain: possible,
         })
+    }
+
+    /// Applies the included and excluded nodes, see [`restrict`].
+    fn restrict_by_node(
+        &self,
+        possible: &mut FixedBitSet,
+        certain: &mut FixedBitSet,
+    ) -> Result<(), Unusable> {
+        if !self.has_rules {
+            certain.clear();
+            return Ok(());
+        }
+        let values = self.plan.filter.values();
+        let names = self.part.node_names()?;
+        let matches: Vec<Match> = names
+            .iter()
+            .map(|it| values.accepts_node(it).into())
+            .collect();
+        let partly_hidden = self.partly_hidden(possible)?;
+        restrict(possible, certain, &self.part.node_column()?, |node| {
+            matches[node as usize]
+        });
+        possible.union_with(&partly_hidden);
+        Ok(())
     }
 
     fn shape_match(&self, shape: &Shape) -> Match {

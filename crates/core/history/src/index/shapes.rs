@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
-use tidings_event::Severity;
+use tidings_event::{Rules, Severity};
 
 use super::dictionary::BLOCK_EVENTS;
 
@@ -16,7 +16,8 @@ pub(crate) struct Shape {
     pub(crate) source: String,
     /// 0 to 2, from `Info` to `Error`.
     pub(super) severity: u8,
-    /// Of the rules that gave severity, node and sentence.
+    /// Of the rules that gave severity, node and sentence. Its lowest bit is replaced by whether the events are changes,
+    /// so that the file format stays that of earlier versions.
     pub(super) fingerprint: u64,
     /// The number of its [`Topic`].
     pub(super) topic_number: u32,
@@ -42,6 +43,14 @@ pub(crate) struct Shapes {
 impl Shape {
     pub(crate) fn severity(&self) -> Severity {
         [Severity::Info, Severity::Warning, Severity::Error][usize::from(self.severity)]
+    }
+
+    pub(crate) fn is_change(&self) -> bool {
+        self.fingerprint & 1 == 1
+    }
+
+    pub(super) fn has_rules(&self, rules: &Rules) -> bool {
+        self.fingerprint >> 1 == rules.fingerprint(&self.topic, &self.r#type) >> 1
     }
 
     pub(super) fn encode_severity(severity: Severity) -> u8 {

@@ -235,6 +235,14 @@ proptest! {
             });
             prop_assert_eq!(indexed.paged(&question, frames_max, time_max), events, "{:?}", question);
             prop_assert_eq!(indexed.counted(&question, &grouping, time_max).0, cells, "{:?} {:?}", question, grouping);
+            let facets = indexed.past.count_facets(&question, &grouping.by, &Limit::none()).unwrap();
+            for (field, facet) in grouping.by.iter().zip(facets) {
+                let filter = question.filter.clone().with_values(question.filter.values().without(field));
+                let by_field = Grouping { by: vec![field.clone()], steps: None };
+                let plain = Past::new(Arc::clone(&indexed.history) as _);
+                let expected = plain.count(&Question { filter, ..question.clone() }, &by_field, &Limit::none()).unwrap();
+                prop_assert_eq!(facet.groups, expected.groups, "{:?} {}", question, field);
+            }
         }
     }
 }

@@ -96,7 +96,9 @@ async fn fetch(upstream: &Arc<dyn Upstream>) -> Result<Vec<RegisteredType>, Stri
     loop {
         let request = ForwardRequest {
             method: Method::GET,
-            target: format!("/v1/catalog?checked=true&rules=true&per_page=1000&next_token={next}"),
+            target: format!(
+                "/v1/catalog?checked=true&rules=true&whole_rules=true&per_page=1000&next_token={next}"
+            ),
             headers: HeaderMap::new(),
             body: Bytes::new(),
         };

@@ -3,7 +3,7 @@ pub(crate) mod token;
 use std::time::Duration;
 
 use tidings_delivery::DeliveryPolicy;
-use tidings_event::Limits;
+use tidings_event::{Limits, LinkTemplate};
 
 use crate::config::token::Token;
 use crate::protocol::cors::Origin;
@@ -30,6 +30,8 @@ pub struct ApiConfig {
     pub state: StateConfig,
     /// Which webhooks this server may deliver to. The response to `PUT /v1/webhooks/{name}` warns about others.
     pub delivery: DeliveryPolicy,
+    /// Links from events to other tools.
+    pub links: Vec<LinkConfig>,
 }
 
 impl Default for ApiConfig {
@@ -44,8 +46,20 @@ impl Default for ApiConfig {
             publish: PublishConfig::default(),
             state: StateConfig::default(),
             delivery: DeliveryPolicy::default(),
+            links: Vec::new(),
         }
     }
+}
+
+/// A link from events to another tool.
+#[derive(Clone, Debug)]
+pub struct LinkConfig {
+    /// What the page shows.
+    pub title: String,
+    /// Events that lack one of its fields have no such link.
+    pub url: LinkTemplate,
+    /// The topics whose events have the link; all if it is empty.
+    pub topics: Vec<String>,
 }
 
 /// Limits of connections and requests, and authorization.

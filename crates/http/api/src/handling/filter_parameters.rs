@@ -1,7 +1,10 @@
-//! The parameters `topic`, `namespace`, `severity`, `filter` and `search`, which select events, and `summary`.
+//! The parameters `topic`, `namespace`, `severity`, `filter`, `search`, `include` and `exclude`, which select events,
+//! and `summary`.
 
 use tidings_api_types::ErrorCode;
-use tidings_event::{Expression, ExpressionError, Filter, NamespaceSet, Severity, TopicSet};
+use tidings_event::{
+    Expression, ExpressionError, Filter, NamespaceSet, Severity, TopicSet, ValueFilter,
+};
 
 use crate::access::caller::Caller;
 use crate::app::App;
@@ -65,6 +68,15 @@ pub(crate) fn parse_severity(query: &QueryParameters<'_>) -> Result<Severity, Ap
     Ok(severity.unwrap_or_default())
 }
 
+/// Parses the parameters `include` and `exclude`.
+pub(crate) fn parse_values(query: &QueryParameters<'_>) -> Result<ValueFilter, ApiError> {
+    let mut values = ValueFilter::default();
+    (query.all("include").try_for_each(|it| values.include(it)))
+        .and_then(|()| query.all("exclude").try_for_each(|it| values.exclude(it)))
+        .map_err(|error| ApiError::new(ErrorCode::IncludeInvalid, error.to_string()))?;
+    Ok(values)
+}
+
 /// Parses the parameter `summary`: whether each event or entry gets the field `Summary`.
 pub(crate) fn wants_summaries(query: &QueryParameters<'_>) -> Result<bool, ApiError> {
     query.flag("summary").map_err(|value| {
@@ -73,8 +85,8 @@ pub(crate) fn wants_summaries(query: &QueryParameters<'_>) -> Result<bool, ApiEr
     })
 }
 
-/// Parses the parameters `topic`, `namespace`, `severity`, `filter` and `search`. The result has the current rules, and
-/// matches only events that the caller may see.
+/// Parses the parameters that select events. The result has the current rules, and matches only
+/// events that the caller may see.
 pub(crate) async fn parse_filter(
     query: &QueryParameters<'_>,
     app: &App,
@@ -86,5 +98,6 @@ pub(crate) async fn parse_filter(
     let expression = compile_filter(query).await?;
     let namespaces = NamespaceSet::parse(query.first("namespace"));
     let filter = Filter::new(topics, namespaces, expression).at_least(severity);
+    let filter = filter.with_values(parse_values(query)?);
     Ok(caller.limit(filter.with_rules(app.rules())))
 }

@@ -4,10 +4,10 @@ use axum::extract::{Path, RawQuery, Request};
 use axum::response::Response;
 use serde_json::{Value, json};
 use tidings_api_types::{Done, ErrorCode};
-use tidings_event::{NewEvent, OwnedNewEvent};
+use tidings_event::{NewEvent, OwnedNewEvent, Rule};
 use tidings_event_types::{
-    RegisterTypeError, RegisteredType, TYPES_MAX, registered_type_records, registered_types_from,
-    rules_record, rules_record_name, type_record, type_record_name, with_rules_from,
+    RegisterTypeError, RegisteredType, RulesRecord, TYPES_MAX, registered_type_records,
+    registered_types_from, rules_records, type_record, type_record_name, with_rules_from,
 };
 use tidings_gluster::Catalog;
 use tidings_timeline::StateView;
@@ -23,7 +23,8 @@ use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::json_response;
 
 /// `GET /v1/catalog`; with `checked=true` only the types that relays need. Types have their rules only with `rules=true`,
-/// because relays and command lines of earlier versions reject unknown fields.
+/// because relays and command lines of earlier versions reject unknown fields. Relays get more than the basic part of
+/// rules only with `whole_rules=true`, for the same reason.
 pub(crate) async fn list(app: ServerApp, RawQuery(query): RawQuery) -> Result<Response, ApiError> {
     let parameters = QueryParameters::parse(query.as_deref());
     let is_checked = parameters.first("checked") == Some("true");
@@ -31,6 +32,7 @@ pub(crate) async fn list(app: ServerApp, RawQuery(query): RawQuery) -> Result<Re
         let message = format!("rules={} is neither true nor false", excerpt(value));
         ApiError::new(ErrorCode::FlagInvalid, message)
     })?;
+    let wants_basic_rules = is_checked && parameters.first("whole_rules") != Some("true");
     let gluster = || Catalog::get().iter().collect::<Vec<_>>();
     let list = ItemList {
         property: "Types",
@@ -39,9 +41,13 @@ pub(crate) async fn list(app: ServerApp, RawQuery(query): RawQuery) -> Result<Re
             false => vec![("Gluster", json!(gluster()))],
         },
         find: Box::new(move |view, first| {
-            find(view, first, with_rules, |registered| {
+            let (name, mut found) = find(view, first, with_rules, |registered| {
                 !is_checked || registered.check || !registered.rules.is_null()
-            })
+            })?;
+            if wants_basic_rules && !found.rules.is_null() {
+                found.rules = Rule::basic_part(&found.rules);
+            }
+            Some((name, json!(found)))
         }),
     };
     list.respond(app, query.as_deref()).await
@@ -53,14 +59,14 @@ fn find(
     first: &str,
     with_rules: bool,
     is_wanted: impl Fn(&RegisteredType) -> bool,
-) -> Option<(String, Value)> {
+) -> Option<(String, RegisteredType)> {
     let types = registered_types_from(view, first);
     let mut types = types.map(|(name, registered)| match with_rules {
         true => (name, with_rules_from(registered, view)),
         false => (name, registered),
     });
     let (name, found) = types.find(|(_, registered)| is_wanted(registered))?;
-    Some((name.to_owned(), json!(found)))
+    Some((name.to_owned(), found))
 }
 
 /// `GET /v1/catalog/{topic}/{type}`.
@@ -107,14 +113,14 @@ pub(crate) async fn put(
         ..given
     };
     let record = type_record(&registered)?;
-    let rules = rules_record(&registered)?;
+    let rules = rules_records(&registered.topic, &registered.r#type, &registered.rules)?;
     let name = type_record_name(&registered.topic, &registered.r#type);
     let view = read_latest_state(&app).await?;
     if view.record(&name).is_none() && registered_type_records(&view).count >= TYPES_MAX {
         return Err(RegisterTypeError::TooMany.into());
     }
     let (topic, r#type) = (&registered.topic, &registered.r#type);
-    change(&app, topic, r#type, Some(&record), rules.as_deref()).await?;
+    change(&app, topic, r#type, Some(&record), &rules).await?;
     info!(topic, r#type, "registered an event type");
     Ok(json_response(&registered))
 }
@@ -124,7 +130,8 @@ pub(crate) async fn delete(
     app: ServerApp,
     Path((topic, r#type)): Path<(String, String)>,
 ) -> Result<Response, ApiError> {
-    match change(&app, &topic, &r#type, None, None).await? {
+    let no_rules = rules_records(&topic, &r#type, &Value::Null)?;
+    match change(&app, &topic, &r#type, None, &no_rules).await? {
         true => Ok(json_response(&Done::default())),
         false => Err(not_registered(&topic, &r#type)),
     }
@@ -136,10 +143,11 @@ async fn change(
     topic: &str,
     r#type: &str,
     record: Option<&[u8]>,
-    rules: Option<&[u8]>,
+    [basic_rules, whole_rules]: &[RulesRecord; 2],
 ) -> Result<bool, ApiError> {
     let changes = [
-        (&*rules_record_name(topic, r#type), rules),
+        (&*whole_rules.0, whole_rules.1.as_deref()),
+        (&*basic_rules.0, basic_rules.1.as_deref()),
         (&*type_record_name(topic, r#type), record),
     ];
     let is_changed = change_records(app, &changes, ErrorCode::TypeInvalid).await?;

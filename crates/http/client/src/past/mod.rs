@@ -1,8 +1,9 @@
-//! Queries the history: pages of events, counts and differences.
+//! Queries the history: pages of events, counts, differences and explanations.
 
 pub(crate) mod count;
 pub(crate) mod diff;
 pub(crate) mod event_pages;
+mod explain;
 pub(crate) mod history;
 pub(crate) mod history_reader;
 pub(crate) mod moment;

@@ -85,9 +85,13 @@ pub struct RegisterArgs {
     /// Node that an event is about, such as '{host}' [default: its sender]
     #[arg(long, value_name = "TEXT")]
     pub node: Option<String>,
+    /// The events are changes, such as deployments: `tidings explain` and the page list them before a
+    /// failure
+    #[arg(long)]
+    pub change: bool,
     /// All rules as a JSON object, which can have conditions; @FILE reads it from a file, - from
     /// standard input
-    #[arg(long, value_name = "JSON|@FILE|-", conflicts_with_all = ["title", "details", "severity", "subject", "node"])]
+    #[arg(long, value_name = "JSON|@FILE|-", conflicts_with_all = ["title", "details", "severity", "subject", "node", "change"])]
     pub rules: Option<String>,
     #[command(flatten)]
     pub output: OutputArgs,
@@ -117,6 +121,7 @@ impl RegisterArgs {
             ("severity", json!(self.severity)),
             ("subject", json!(self.subject)),
             ("node", json!(self.node)),
+            ("change", json!(self.change.then_some(true))),
         ];
         let given = rules.into_iter().filter(|(_, rule)| !rule.is_null());
         let given: Map<_, _> = given.map(|(name, rule)| (name.to_owned(), rule)).collect();

@@ -47,6 +47,7 @@ fn conclude(condition: &Condition, event: &EventView<'_>, rules: &Rules) -> Opti
             Some(values(attribute).iter().any(|it| needle.is_in(it)))
         }
         Condition::AtLeast(severity) => Some(rules.severity(event) >= *severity),
+        Condition::IsChange => Some(rules.is_change(event)),
         Condition::Key(key) => {
             necessary(event.key() == *key || event.filter_keys().iter().any(|it| it == key))
         }

@@ -6,7 +6,8 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use serde_json::json;
 use tidings_event::{
-    EventView, Expression, Filter, Index, NamespaceSet, Severity, Timestamp, TopicSet, Visibility,
+    EventView, Expression, Filter, Index, NamespaceSet, Severity, Timestamp, TopicSet, ValueFilter,
+    Visibility,
 };
 
 use crate::{Grouping, Order, Question, Steps};
@@ -110,6 +111,7 @@ fn event() -> impl Strategy<Value = String> {
                 ("Allocation", "AllocationUpdated", "nomad", json!({ "Allocation": allocation }))
             }
             1 => ("Note", "Alert", "api", json!({ "Severity": "warning", "text": text })),
+            2 => ("Note", "EntryPut", "api", json!({ "text": text, "size": node })),
             _ => ("Note", "Written", "api", json!({ "text": text, "size": node })),
         };
         let payload = match is_escaped {
@@ -187,6 +189,42 @@ fn cel() -> impl Strategy<Value = String> {
     })
 }
 
+fn values() -> impl Strategy<Value = ValueFilter> {
+    let fixed = select(
+        &[
+            "severity=warning",
+            "severity=info",
+            "severity=error",
+            "change=true",
+            "change=false",
+            "node=server-1",
+            "node=worker-7",
+            "node=",
+            "topic=Note",
+            "type=Alert",
+            "namespace=",
+            "source=api",
+            "key=web",
+            "key=",
+            "subject=common",
+            "Payload.size=7",
+            "Payload.size=null",
+        ][..],
+    );
+    let text = select(RARE_TEXTS).prop_map(|text| format!("Payload.text={}", json!(text)));
+    let value = prop_oneof![4 => fixed.prop_map(str::to_owned), 1 => text];
+    prop::collection::vec((value, any::<bool>()), 1..3).prop_map(|values| {
+        let mut filter = ValueFilter::default();
+        for (value, is_included) in values {
+            match is_included {
+                true => filter.include(&value).unwrap(),
+                false => filter.exclude(&value).unwrap(),
+            }
+        }
+        filter
+    })
+}
+
 fn filter() -> impl Strategy<Value = Filter> {
     let topics = select(
         &[
@@ -215,18 +253,23 @@ fn filter() -> impl Strategy<Value = Filter> {
         content,
         severity,
         team,
+        prop_oneof![Just(ValueFilter::default()), values()],
     )
-        .prop_map(|(topics, namespace, (cel, search), severity, key_prefix)| {
-            let filter = filter_of(&topics, namespace, &cel, &search).at_least(severity);
-            let namespace = "a";
-            match key_prefix {
-                Some(key_prefix) => filter.limited_to(Arc::new(Team {
-                    namespace,
-                    key_prefix,
-                })),
-                None => filter,
-            }
-        })
+        .prop_map(
+            |(topics, namespace, (cel, search), severity, key_prefix, values)| {
+                let filter = filter_of(&topics, namespace, &cel, &search)
+                    .at_least(severity)
+                    .with_values(values);
+                let namespace = "a";
+                match key_prefix {
+                    Some(key_prefix) => filter.limited_to(Arc::new(Team {
+                        namespace,
+                        key_prefix,
+                    })),
+                    None => filter,
+                }
+            },
+        )
 }
 
 pub(super) fn question() -> impl Strategy<Value = Question> {
@@ -257,6 +300,7 @@ pub(super) fn grouping() -> impl Strategy<Value = Grouping> {
             "severity",
             "node",
             "node",
+            "change",
             "key",
             "Payload.size",
         ][..],

@@ -11,7 +11,7 @@ use tidings_event::{GroupField, Index};
 use tidings_history::{Counts, Group, Grouping, Steps};
 use tidings_typed_time::parse_duration;
 
-use super::parameters::{parse_question, parse_timeout};
+use super::parameters::{parse_fields, parse_question, parse_timeout};
 use super::questions::ask;
 use super::searched::{begin_object, find_notice, respond};
 use crate::access::caller::Caller;
@@ -19,9 +19,6 @@ use crate::app::ServerApp;
 use crate::error::{ApiError, excerpt};
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::time_parameters::parse_time;
-
-/// Fields in the parameter `by`.
-const FIELDS_MAX: usize = 8;
 
 pub(crate) async fn count(
     app: ServerApp,
@@ -67,20 +64,6 @@ pub(crate) async fn count(
         Ok(json)
     });
     Ok(respond(&app, app.permits.list_body(json.await?)?))
-}
-
-fn parse_fields(query: &QueryParameters<'_>) -> Result<Vec<GroupField>, ApiError> {
-    let invalid = |message: String| ApiError::new(ErrorCode::ByInvalid, message);
-    let mut fields = Vec::new();
-    for list in query.all("by") {
-        fields.extend(GroupField::parse_list(list).map_err(|error| invalid(error.to_string()))?);
-    }
-    match fields.len() {
-        count if count > FIELDS_MAX => Err(invalid(format!(
-            "by names {count} fields: at most {FIELDS_MAX} are allowed"
-        ))),
-        _ => Ok(fields),
-    }
 }
 
 fn parse_steps(query: &QueryParameters<'_>) -> Result<Option<Steps>, ApiError> {

@@ -8,7 +8,7 @@ use tidings_api_types::ErrorCode;
 use tidings_event::DEFAULT_NAMESPACE;
 use tidings_history::{DiffError, DiffQuestion, MomentError, Past};
 
-use super::parameters::parse_timeout;
+use super::parameters::{parse_object, parse_timeout};
 use super::questions::ask;
 use crate::access::caller::Caller;
 use crate::app::ServerApp;
@@ -42,16 +42,7 @@ pub(crate) async fn diff(
 
 fn parse_question(query: &QueryParameters<'_>, caller: &Caller) -> Result<DiffQuestion, ApiError> {
     let grants = Arc::clone(caller.grants());
-    let mut names = query.all("topic").map(|name| name.split_once(':'));
-    let (topic, key) = match (names.next(), names.next()) {
-        (Some(Some((topic, key))), None) if !matches!(topic, "" | "*") => (topic, key),
-        _ => {
-            return Err(ApiError::new(
-                ErrorCode::TopicInvalid,
-                "name one object by its topic and key, such as topic=Job:web",
-            ));
-        }
-    };
+    let (topic, key) = parse_object(query)?;
     let namespace = query.get("namespace").unwrap_or(DEFAULT_NAMESPACE);
     if namespace == "*" {
         return Err(ApiError::new(

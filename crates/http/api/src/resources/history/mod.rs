@@ -14,6 +14,8 @@ pub(crate) mod chain;
 mod count;
 mod diff;
 pub(crate) mod digests;
+pub(crate) mod explain;
+mod facets;
 mod page;
 mod parameters;
 mod questions;
@@ -22,6 +24,7 @@ mod searched;
 
 pub(crate) use count::count;
 pub(crate) use diff::diff;
+pub(crate) use facets::facets;
 pub(crate) use page::page;
 pub(crate) use parameters::parse_timeout;
 pub(crate) use questions::ask;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use tidings_api_types::ErrorCode;
+use tidings_event::GroupField;
 use tidings_history::Question;
 use tidings_typed_time::parse_duration;
 
@@ -16,6 +17,9 @@ use crate::protocol::time_parameters::parse_time_range;
 /// Default and maximum of the parameter `timeout`.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 const TIMEOUT_MAX: Duration = Duration::from_secs(300);
+
+/// Fields in the parameter `by`.
+const FIELDS_MAX: usize = 8;
 
 /// Parses the parameters that select events, and `since` and `until`.
 pub(super) async fn parse_question(
@@ -44,4 +48,51 @@ pub(crate) fn parse_timeout(query: &QueryParameters<'_>) -> Result<Duration, Api
         );
         ApiError::new(ErrorCode::TimeoutInvalid, message)
     })
+}
+
+/// Parses the parameter `by`.
+pub(super) fn parse_fields(query: &QueryParameters<'_>) -> Result<Vec<GroupField>, ApiError> {
+    let invalid = |message: String| ApiError::new(ErrorCode::ByInvalid, message);
+    let mut fields = Vec::new();
+    for list in query.all("by") {
+        fields.extend(GroupField::parse_list(list).map_err(|error| invalid(error.to_string()))?);
+    }
+    match fields.len() {
+        count if count > FIELDS_MAX => Err(invalid(format!(
+            "by names {count} fields: at most {FIELDS_MAX} are allowed"
+        ))),
+        _ => Ok(fields),
+    }
+}
+
+/// Parses a parameter that is a number from 1 to `max`.
+pub(super) fn parse_count(
+    query: &QueryParameters<'_>,
+    name: &str,
+    code: ErrorCode,
+    default: usize,
+    max: usize,
+) -> Result<usize, ApiError> {
+    let Some(text) = query.get(name) else {
+        return Ok(default);
+    };
+    let count = text.parse().ok().filter(|it| (1..=max).contains(it));
+    count.ok_or_else(|| {
+        let message = format!("{name}={} is not a number from 1 to {max}", excerpt(text));
+        ApiError::new(code, message)
+    })
+}
+
+/// Parses the parameter `topic`, which names the topic and the key of one object.
+pub(super) fn parse_object<'a>(
+    query: &'a QueryParameters<'_>,
+) -> Result<(&'a str, &'a str), ApiError> {
+    let mut names = query.all("topic").map(|name| name.split_once(':'));
+    match (names.next(), names.next()) {
+        (Some(Some((topic, key))), None) if !matches!(topic, "" | "*") => Ok((topic, key)),
+        _ => Err(ApiError::new(
+            ErrorCode::TopicInvalid,
+            "name one object by its topic and key, such as topic=Job:web",
+        )),
+    }
 }

@@ -1,11 +1,13 @@
 //! The response fields that pages and counts share: the searched range, `More` and `Notice`.
 
 use axum::response::Response;
+use serde::Serialize;
 use tidings_event::{Obstacle, push_json_string};
 use tidings_history::{Limit, Past, Question, Searched};
 use tidings_timeline::HistoryError;
 
 use crate::app::ServerApp;
+use crate::error::ApiError;
 use crate::protocol::response::{json_text_response, set_no_store, set_timeline_header};
 
 /// Why the filter could not be evaluated, if the search is complete and nothing has matched.
@@ -53,4 +55,11 @@ pub(super) fn respond(app: &ServerApp, json: impl Into<bytes::Bytes>) -> Respons
     set_no_store(response.headers_mut());
     set_timeline_header(response.headers_mut(), app.state().timeline);
     response
+}
+
+/// Like [`respond`], for an answer that is not yet encoded.
+pub(super) fn respond_with(app: &ServerApp, answer: &impl Serialize) -> Result<Response, ApiError> {
+    let json = serde_json::to_string(answer)
+        .map_err(|_| ApiError::internal("cannot encode the answer"))?;
+    Ok(respond(app, app.permits.list_body(json + "\n")?))
 }

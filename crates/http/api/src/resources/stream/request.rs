@@ -13,7 +13,7 @@ use crate::backend::Backend;
 use crate::backend::upstream::{FollowRequest, FollowStart};
 use crate::error::{ApiError, excerpt};
 use crate::handling::filter_parameters::{
-    compile_filter, parse_severity, parse_topics, wants_summaries,
+    compile_filter, parse_severity, parse_topics, parse_values, wants_summaries,
 };
 use crate::protocol::query_parameters::QueryParameters;
 use tidings_go_format::{GoDuration, parse_int};
@@ -126,8 +126,12 @@ impl StreamRequest {
         let expression = compile_filter(&query).await?;
         let text = expression.as_ref().map(|it| it.text().to_owned());
         let filter = Filter::new(topics, namespaces, expression).at_least(severity);
+        let filter = filter.with_values(parse_values(&query)?);
         if let Backend::Relay(upstream) = &app.backend
-            && (with_summaries || severity > Severity::Info || query.get("search").is_some())
+            && (with_summaries
+                || severity > Severity::Info
+                || query.get("search").is_some()
+                || !filter.values().is_empty())
         {
             app.relay_catalog.refresh_for_stream(upstream).await;
         }

@@ -1,0 +1,118 @@
+use std::collections::BTreeMap;
+
+use tidings_api::LinkConfig;
+use tidings_event::LinkTemplate;
+use tidings_settings::{
+    Conflict, InstanceField, List, NamedInstances, OrAuto, OrOff, RawValue, Section, Setting, Text,
+    ValueFormat,
+};
+
+/// The table of the named links.
+const TOOLS: &str = "links.tools";
+
+/// `[links]`: links from events to other tools.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LinksConfig {
+    /// The address; `None` for no link.
+    pub url: Option<LinkTemplate>,
+    /// What the page shows; `None` for the link's name.
+    pub title: Option<String>,
+    /// The topics whose events have the link; all if it is empty.
+    pub topics: Vec<String>,
+    /// Further links, by name.
+    pub tools: BTreeMap<String, LinksConfig>,
+}
+
+/// The format of an address with fields.
+struct Template;
+
+impl LinksConfig {
+    /// All links, the unnamed one first.
+    pub(crate) fn all(&self) -> Vec<LinkConfig> {
+        let named = self.tools.iter().map(|(name, link)| (name.as_str(), link));
+        let links = [("Link", self)]
+            .into_iter()
+            .chain(named)
+            .filter_map(|(name, link)| {
+                Some(LinkConfig {
+                    title: link.title.as_deref().unwrap_or(name).to_owned(),
+                    url: link.url.clone()?,
+                    topics: link.topics.clone(),
+                })
+            });
+        links.collect()
+    }
+
+    /// The links that have other settings, but no address.
+    pub(crate) fn conflicts(&self) -> impl Iterator<Item = Conflict> {
+        let named = self
+            .tools
+            .iter()
+            .map(|(name, link)| (TOOLS, format!("{TOOLS}.{name}"), link));
+        let links = [("links.title", "links".to_owned(), self)]
+            .into_iter()
+            .chain(named);
+        let incomplete = links
+            .filter(|(.., it)| it.url.is_none() && (it.title.is_some() || !it.topics.is_empty()));
+        incomplete.map(|(setting, table, _)| Conflict {
+            settings: vec![setting, "links.topics"],
+            sentence: format!("[{table}] has no url; add one, or remove the link's other settings"),
+        })
+    }
+}
+
+impl ValueFormat<LinkTemplate> for Template {
+    fn parse(&self, raw: &RawValue) -> Result<LinkTemplate, String> {
+        let text: String = Text.parse(raw)?;
+        text.parse()
+            .map_err(|error| format!("is not a valid link: {error}"))
+    }
+
+    fn to_toml(&self, value: &LinkTemplate) -> String {
+        Text.to_toml(&value.to_string())
+    }
+
+    fn accepted_values(&self) -> String {
+        "an `http` or `https` address with fields".to_owned()
+    }
+}
+
+type Field<T, F> = tidings_settings::Field<LinksConfig, T, F>;
+
+pub(super) static SECTION: Section = Section {
+    name: "links",
+    description: "Links from events to other tools, such as Grafana, Kibana or Nomad's UI. The page and `tidings explain` \
+                  show them. Give all servers the same links; relays need none. Each further link has a table \
+                  `[links.tools.NAME]` with the same settings.",
+    instances: Some(NamedInstances {
+        table: TOOLS,
+        noun: "link",
+        except: &[],
+        field: &InstanceField::<LinksConfig>(|c| &mut c.tools),
+    }),
+    settings: &[
+        Setting::new(
+            "links.url",
+            &Field::new(|c| &mut c.url, OrOff(Template)),
+            "The address, with fields of the event such as `${key}` and `${time-15m}`. An event that lacks one of \
+             them has no such link.",
+        ),
+        Setting::new(
+            "links.title",
+            &Field::new(|c| &mut c.title, OrAuto(Text)),
+            "The text of the link. `\"auto\"`: the name of its table.",
+        ),
+        Setting::new(
+            "links.topics",
+            &Field::new(
+                |c| &mut c.topics,
+                List {
+                    what: "topics",
+                    example: "Allocation",
+                    is_valid: |topic| !topic.is_empty() && !topic.contains([':', '*']),
+                },
+            ),
+            "The topics whose events have the link. Empty: all.",
+        ),
+    ],
+};

@@ -1,0 +1,216 @@
+//! The routes that explain an incident: `GET /v1/history/event`, `changes`, `object` and `spans`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::RawQuery;
+use axum::response::Response;
+use serde::Serialize;
+use tidings_api_types::ErrorCode;
+use tidings_api_types::history::Link;
+use tidings_event::{DEFAULT_NAMESPACE, Index};
+use tidings_history::{Explainer, ObjectQuestion, StoredEvent};
+use tidings_typed_time::parse_duration;
+
+use super::parameters::{parse_count, parse_object, parse_question, parse_timeout};
+use super::questions::ask;
+use super::searched::respond_with;
+use crate::access::caller::Caller;
+use crate::app::ServerApp;
+use crate::error::{ApiError, excerpt};
+use crate::protocol::moment_parameters::moment_error;
+use crate::protocol::query_parameters::QueryParameters;
+use crate::protocol::time_parameters::parse_time_range;
+
+/// Default and maximum of the parameter `window`.
+const WINDOW_DEFAULT: Duration = Duration::from_secs(30 * 60);
+const WINDOW_MAX: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+/// Default and maximum number of changes.
+const CHANGES_DEFAULT: usize = 50;
+const CHANGES_MAX: usize = 200;
+/// Default and maximum number of lanes.
+const LANES_DEFAULT: usize = 100;
+const LANES_MAX: usize = 1_000;
+
+/// The parameters `index` and `id`.
+struct EventName {
+    index: Index,
+    id: Option<String>,
+}
+
+/// `GET /v1/history/event`.
+pub(crate) async fn event(
+    app: ServerApp,
+    caller: Caller,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    let query = QueryParameters::parse(query.as_deref());
+    let name = EventName::parse(&query)?;
+    let links = app.config.links.clone();
+    explain(&app, &caller, &query, move |explainer| {
+        let event = name.find(explainer)?;
+        let mut context = explainer
+            .context(&event)
+            .map_err(|it| moment_error(it, explainer.past))?;
+        let event = event.view();
+        let links = links.into_iter().filter(|it| {
+            it.topics.is_empty() || it.topics.iter().any(|topic| *topic == event.topic())
+        });
+        context.links.extend(links.filter_map(|link| {
+            let url = explainer.rules.address(&link.url, &event)?;
+            Some(Link {
+                name: link.title,
+                url,
+            })
+        }));
+        Ok(context)
+    })
+    .await
+}
+
+/// `GET /v1/history/changes`.
+pub(crate) async fn changes(
+    app: ServerApp,
+    caller: Caller,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    let query = QueryParameters::parse(query.as_deref());
+    let (name, window) = (EventName::parse(&query)?, parse_window(&query)?);
+    let count_max = parse_count(
+        &query,
+        "limit",
+        ErrorCode::LimitInvalid,
+        CHANGES_DEFAULT,
+        CHANGES_MAX,
+    )?;
+    explain(&app, &caller, &query, move |explainer| {
+        let changes = explainer.changes_before(&name.find(explainer)?, window, count_max);
+        changes.map_err(|error| moment_error(error, explainer.past))
+    })
+    .await
+}
+
+/// `GET /v1/history/object`.
+pub(crate) async fn object(
+    app: ServerApp,
+    caller: Caller,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    let query = QueryParameters::parse(query.as_deref());
+    let (topic, key) = parse_object(&query)?;
+    let namespace = query.get("namespace").unwrap_or(DEFAULT_NAMESPACE);
+    // An object without a namespace is found whichever namespaces the caller may read.
+    caller.check_read([topic], Some(query.get("namespace").unwrap_or("*")))?;
+    let question = ObjectQuestion {
+        topic: topic.to_owned(),
+        namespace: namespace.to_owned(),
+        key: key.to_owned(),
+        times: parse_time_range(&query)?,
+        lanes_max: parse_lanes_max(&query)?,
+    };
+    explain(&app, &caller, &query, move |explainer| {
+        let object = explainer.object(&question).map_err(|it| moment_error(it, explainer.past))?;
+        object.ok_or_else(|| {
+            let ObjectQuestion { topic, namespace, key, .. } = &question;
+            let message = format!(
+                "neither the history nor the state has {}:{} in the namespace {:?}: check the topic and the whole key, or use the namespace *",
+                excerpt(topic),
+                excerpt(key),
+                excerpt(namespace)
+            );
+            ApiError::new(ErrorCode::NoObject, message)
+        })
+    })
+    .await
+}
+
+/// `GET /v1/history/spans`.
+pub(crate) async fn spans(
+    app: ServerApp,
+    caller: Caller,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    let query = QueryParameters::parse(query.as_deref());
+    let lanes_max = parse_lanes_max(&query)?;
+    let question = parse_question(&query, &app, &caller).await?;
+    explain(&app, &caller, &query, move |it| {
+        Ok(it.lanes(question, lanes_max)?)
+    })
+    .await
+}
+
+/// Answers a question with what the caller may see.
+async fn explain<T: Serialize + Send + 'static>(
+    app: &ServerApp,
+    caller: &Caller,
+    query: &QueryParameters<'_>,
+    question: impl FnOnce(&Explainer<'_>) -> Result<T, ApiError> + Send + 'static,
+) -> Result<Response, ApiError> {
+    let (view, rules, grants) = (app.state(), app.rules(), Arc::clone(caller.grants()));
+    let answer = ask(app, parse_timeout(query)?, move |past, limit| {
+        question(&Explainer {
+            past,
+            view: &view,
+            rules: &rules,
+            grants: &grants,
+            limit,
+        })
+    });
+    respond_with(app, &answer.await?)
+}
+
+fn parse_lanes_max(query: &QueryParameters<'_>) -> Result<usize, ApiError> {
+    parse_count(
+        query,
+        "limit",
+        ErrorCode::LimitInvalid,
+        LANES_DEFAULT,
+        LANES_MAX,
+    )
+}
+
+fn parse_window(query: &QueryParameters<'_>) -> Result<Duration, ApiError> {
+    let Some(text) = query.get("window") else {
+        return Ok(WINDOW_DEFAULT);
+    };
+    parse_duration(text)
+        .filter(|it| *it <= WINDOW_MAX)
+        .ok_or_else(|| {
+            let message = format!(
+                "window={} is not a duration of at most 7d: use, for example, 30m",
+                excerpt(text)
+            );
+            ApiError::new(ErrorCode::WindowInvalid, message)
+        })
+}
+
+impl EventName {
+    fn parse(query: &QueryParameters<'_>) -> Result<EventName, ApiError> {
+        let index = query.get("index").and_then(|text| text.parse().ok());
+        let index = index.ok_or_else(|| {
+            ApiError::new(
+                ErrorCode::IndexInvalid,
+                "name the event by its index, such as index=4711",
+            )
+        })?;
+        Ok(EventName {
+            index: Index(index),
+            id: query.get("id").map(str::to_owned),
+        })
+    }
+
+    /// Blocks.
+    fn find(&self, explainer: &Explainer<'_>) -> Result<StoredEvent, ApiError> {
+        let found = explainer.find_event(self.index, self.id.as_deref());
+        found.map_err(|it| moment_error(it, explainer.past))?.ok_or_else(|| {
+            let history = explainer.past.history();
+            let message = format!(
+                "there is no such event at index {} that this token may read: the history has the indexes {} to {}",
+                self.index,
+                history.oldest(),
+                history.newest()
+            );
+            ApiError::new(ErrorCode::NoEvent, message)
+        })
+    }
+}

@@ -1,0 +1,70 @@
+//! `GET /v1/history/facets`: the most frequent values of several fields.
+
+use axum::extract::RawQuery;
+use axum::response::Response;
+use tidings_api_types::ErrorCode;
+use tidings_api_types::history::{Facet, FacetValue, Facets};
+use tidings_event::GroupField;
+use tidings_history::{Counts, Group};
+
+use super::parameters::{parse_count, parse_fields, parse_question, parse_timeout};
+use super::questions::ask;
+use super::searched::respond_with;
+use crate::access::caller::Caller;
+use crate::app::ServerApp;
+use crate::error::ApiError;
+use crate::protocol::query_parameters::QueryParameters;
+
+/// Default and maximum number of values of a field.
+const TOP_DEFAULT: usize = 10;
+const TOP_MAX: usize = 1_000;
+
+pub(crate) async fn facets(
+    app: ServerApp,
+    caller: Caller,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    let query = QueryParameters::parse(query.as_deref());
+    let fields = parse_fields(&query)?;
+    if fields.is_empty() {
+        return Err(ApiError::new(
+            ErrorCode::ByInvalid,
+            "by is missing: name the fields, such as by=severity,node",
+        ));
+    }
+    let top = parse_count(&query, "top", ErrorCode::TopInvalid, TOP_DEFAULT, TOP_MAX)?;
+    let timeout = parse_timeout(&query)?;
+    let mut question = parse_question(&query, &app, &caller).await?;
+    let facets = ask(&app, timeout, move |past, limit| {
+        // All fields count the same events.
+        let newest = past.history().newest();
+        question.frames.end = newest.next();
+        let counts = past.count_facets(&question, &fields, limit)?;
+        let facets = fields
+            .iter()
+            .zip(counts)
+            .map(|(field, it)| facet_of(field, &it, top));
+        Ok(Facets {
+            newest,
+            facets: facets.collect(),
+        })
+    });
+    respond_with(&app, &facets.await?)
+}
+
+fn facet_of(field: &GroupField, counts: &Counts, top: usize) -> Facet {
+    let sum = |groups: &[Group]| groups.iter().map(|group| group.count).sum();
+    let (shown, others) = counts.groups.split_at(top.min(counts.groups.len()));
+    let value = |group: &Group| FacetValue {
+        value: serde_json::from_slice(&group.values).unwrap_or_default(),
+        count: group.count,
+    };
+    Facet {
+        field: field.to_string(),
+        total: sum(&counts.groups),
+        other: sum(others),
+        distinct: counts.groups.len() as u64,
+        exact: counts.searched.is_complete,
+        values: shown.iter().map(value).collect(),
+    }
+}

@@ -1,0 +1,114 @@
+//! `tidings explain`: shows what changed before an event, or how an object has developed.
+
+mod render;
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use clap::Args;
+use serde_json::Value;
+use tidings_client::Client;
+use tidings_event::Index;
+
+use crate::failure::UsageError;
+use crate::options::start::PointInTime;
+use crate::options::time_span::parse_millis;
+use crate::terminal::output::{self, Format, OutputArgs, TerminalStyle};
+use crate::terminal::search_progress::with_spinner;
+
+const WINDOW_DEFAULT: Duration = Duration::from_secs(30 * 60);
+
+#[derive(Args, Debug)]
+pub struct ExplainArgs {
+    /// The index of an event, as `tidings history` prints it, or an object such as Job:web
+    #[arg(value_name = "INDEX|TOPIC:KEY", value_parser = parse_subject)]
+    pub subject: Subject,
+    /// With an index: the Id of one of its events [default: the most severe]
+    #[arg(long, value_name = "ID")]
+    pub id: Option<String>,
+    /// With an index: how far to look back for changes [default: 30m]
+    #[arg(long, value_name = "DURATION", value_parser = parse_millis)]
+    pub window: Option<u64>,
+    /// With an object: only states from this time on, such as 2h or yesterday
+    #[arg(long, value_name = "TIME")]
+    pub since: Option<PointInTime>,
+    #[command(flatten)]
+    pub output: OutputArgs,
+}
+
+#[derive(Clone, Debug)]
+pub enum Subject {
+    Event(Index),
+    Object { topic: String, key: String },
+}
+
+fn parse_subject(text: &str) -> Result<Subject, &'static str> {
+    match (text.parse(), text.split_once(':')) {
+        (Ok(index), _) => Ok(Subject::Event(Index(index))),
+        (_, Some((topic, key))) if !matches!(topic, "" | "*") => Ok(Subject::Object {
+            topic: topic.to_owned(),
+            key: key.to_owned(),
+        }),
+        _ => Err(
+            "name an event by its index, such as 4711, or an object by its topic and key, such as Job:web",
+        ),
+    }
+}
+
+pub async fn run(args: ExplainArgs, client: Client) -> anyhow::Result<ExitCode> {
+    match &args.subject {
+        Subject::Event(_) if args.since.is_some() => {
+            return Err(
+                UsageError::new("--since is for an object: use --window for an event").into(),
+            );
+        }
+        Subject::Object { .. } if args.id.is_some() || args.window.is_some() => {
+            return Err(UsageError::new(
+                "--id and --window are for an event: use --since for an object",
+            )
+            .into());
+        }
+        Subject::Event(index) => {
+            let explained = explain_event(*index, &args, &client).await;
+            explained.with_context(|| format!("cannot explain the event {index}"))?;
+        }
+        Subject::Object { topic, key } => {
+            let since = args.since.map(|it| it.timestamp());
+            let object = with_spinner(client.object_history(topic, key, since)).await;
+            let object = object.with_context(|| format!("cannot explain {topic}:{key}"))?;
+            output::print_response(&object, args.output, |it, style| {
+                render::object_text(it, style)
+            })?;
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn explain_event(index: Index, args: &ExplainArgs, client: &Client) -> anyhow::Result<()> {
+    let (id, window) = (
+        args.id.as_deref(),
+        args.window.map_or(WINDOW_DEFAULT, Duration::from_millis),
+    );
+    let both = async {
+        tokio::try_join!(
+            client.event_context(index, id),
+            client.changes_before(index, id, window)
+        )
+    };
+    let (context, changes) = with_spinner(both).await?;
+    let text = match args.output.format {
+        Format::Text => render::event_text(&context, &changes, TerminalStyle::for_stdout())?,
+        Format::Json => {
+            let fields = [context.json(), changes.json()]
+                .into_iter()
+                .filter_map(Value::as_object)
+                .flatten();
+            let both: Value = fields
+                .map(|(name, value)| (name.clone(), value.clone()))
+                .collect();
+            format!("{both}\n")
+        }
+    };
+    Ok(output::print(&text)?)
+}
