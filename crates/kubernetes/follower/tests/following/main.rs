@@ -10,5 +10,6 @@ mod cluster;
 mod events;
 mod faults;
 mod objects;
+mod sentences;
 
 conformance_tests!(cluster::Cluster);
