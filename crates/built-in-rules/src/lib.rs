@@ -10,6 +10,7 @@
 pub const FILES: &[&str] = &[
     include_str!("tidings.json"),
     include_str!("gluster.json"),
+    include_str!("inbox.json"),
     include_str!("kubernetes.json"),
     include_str!("nomad.json"),
     include_str!("serf.json"),
