@@ -48,6 +48,10 @@ export interface Row {
   ordinal: number;
   /** Approximate memory use. */
   bytes: number;
+  /** Whether the event is similar to the next older one. Unset until they were compared. */
+  isRepeat?: boolean;
+  /** Whether the user has unfolded the run of this event. One such row keeps a run unfolded when it grows. */
+  isUnfolded?: boolean;
 }
 
 /** The events of a frame as lines of the list. `bytes` is the length of the frame as JSON. */

@@ -1,4 +1,4 @@
-import { headline, type Row, type TimelineEvent } from "../api/event";
+import { describe, type Row, type TimelineEvent } from "../api/event";
 import { replaceIds } from "../text/ids";
 import type { Rows } from "./rows";
 
@@ -15,64 +15,60 @@ export interface Line {
   isUnfolded: boolean;
 }
 
-/** What similar events have in common. They may differ in their node, in IDs, in the index of an instance, and in
- * numbers. The numbers of failures and changes count, since they are exit codes and versions. */
-export function signatureOf(event: TimelineEvent): string {
-  const { Severity = "info", Subject = "", Node = event.Node, Change = false } = event.Summary ?? {};
-  const subject = Subject || event.Key;
-  const general = (text: string) => replaceIds(text).replace(/\[\d+\]/g, "");
-  const text = general(Node === "" ? headline(event) : headline(event).replaceAll(Node, ""));
-  const details = Severity === "info" && !Change ? text.replace(/\d+(?:\.\d+)?/g, "0") : text;
-  return [event.Topic, event.Type, event.Namespace, Severity, general(subject), details].join("\0");
+/** Whether two events differ only in their node, in IDs, in the index of an instance, and in numbers. The numbers of
+ * failures and changes must be equal, since they are exit codes and versions. */
+export function areSimilar(one: TimelineEvent, other: TimelineEvent): boolean {
+  // The cheapest comparisons come first, since the list compares each event that arrives.
+  const has = (part: (event: TimelineEvent) => unknown) => part(one) === part(other);
+  const hasText = (part: (event: TimelineEvent) => string) => has(part) || has((event) => generalize(part(event)));
+  return (
+    one.Type === other.Type &&
+    one.Topic === other.Topic &&
+    one.Namespace === other.Namespace &&
+    has(({ Summary }) => Summary?.Severity) &&
+    hasText(({ Summary, Key }) => Summary?.Subject || Key) &&
+    has(detailsOf)
+  );
 }
 
-/** Finds the runs of similar events, and remembers which ones the user has unfolded. */
-export class Folding {
-  isEnabled = true;
-  private readonly signatures = new WeakMap<Row, string>();
-  /** A run is unfolded if it has one of these rows, so it stays unfolded when it grows. */
-  private readonly unfolded = new WeakSet<Row>();
+function generalize(text: string): string {
+  return replaceIds(text).replace(/\[\d+\]/g, "");
+}
 
-  /** The lines of the rows, newest first. A run is also unfolded if it would hide the row that `isOpen`. */
-  linesOf(rows: Rows, isOpen: (row: Row) => boolean): Line[] {
-    const lines: Line[] = [];
-    for (let newest = rows.endNumber - 1; newest >= rows.firstNumber; ) {
-      const head = rows.at(newest)!;
-      let length = 1;
-      let isUnfolded = this.unfolded.has(head);
-      for (; this.isEnabled && newest - length >= rows.firstNumber; length++) {
-        const row = rows.at(newest - length)!;
-        if (!this.isSimilar(head, row)) break;
-        isUnfolded ||= this.unfolded.has(row) || isOpen(row);
-      }
-      const isRun = length >= RUN_MIN;
-      for (let at = 0; at < (isRun && !isUnfolded ? 1 : length); at++) {
-        lines.push({ number: newest - at, run: isRun && at === 0 ? length : 0, isUnfolded: isRun && isUnfolded });
-      }
-      newest -= length;
+function detailsOf(event: TimelineEvent): string {
+  const { Severity = "info", Node = event.Node, Change = false } = event.Summary ?? {};
+  const text = generalize(Node === "" ? describe(event) : describe(event).replaceAll(Node, ""));
+  return Severity === "info" && !Change ? text.replace(/\d+(?:\.\d+)?/g, "0") : text;
+}
+
+/** The lines of the rows, newest first. A run is also unfolded if it would hide the row that `isOpen`. */
+export function linesOf(rows: Rows, isFolded: boolean, isOpen: (row: Row) => boolean): Line[] {
+  const lines: Line[] = [];
+  for (let newest = rows.endNumber - 1; newest >= rows.firstNumber; ) {
+    let row = rows.at(newest)!;
+    let length = 1;
+    let isUnfolded = row.isUnfolded === true;
+    for (; isFolded && newest - length >= rows.firstNumber; length++) {
+      const older = rows.at(newest - length)!;
+      row.isRepeat ??= areSimilar(row.event, older.event);
+      if (!row.isRepeat) break;
+      row = older;
+      isUnfolded ||= row.isUnfolded === true || isOpen(row);
     }
-    return lines;
-  }
-
-  /** Unfolds or folds the run that begins at a line. */
-  setUnfolded(rows: Rows, { number, run }: Line, isUnfolded: boolean): void {
-    for (let at = 0; at < run; at++) {
-      const row = rows.at(number - at);
-      if (row) this.unfolded[isUnfolded ? "add" : "delete"](row);
+    const isRun = length >= RUN_MIN;
+    for (let at = 0; at < (isRun && !isUnfolded ? 1 : length); at++) {
+      lines.push({ number: newest - at, run: isRun && at === 0 ? length : 0, isUnfolded: isRun && isUnfolded });
     }
+    newest -= length;
   }
+  return lines;
+}
 
-  private isSimilar(one: Row, other: Row): boolean {
-    return one.event.Type === other.event.Type && this.signature(one) === this.signature(other);
-  }
-
-  private signature(row: Row): string {
-    let signature = this.signatures.get(row);
-    if (signature === undefined) {
-      signature = signatureOf(row.event);
-      this.signatures.set(row, signature);
-    }
-    return signature;
+/** Unfolds or folds the run that begins at a line. */
+export function unfoldRun(rows: Rows, { number, run }: Line, isUnfolded: boolean): void {
+  for (let at = 0; at < run; at++) {
+    const row = rows.at(number - at);
+    if (row) row.isUnfolded = isUnfolded;
   }
 }
 

@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import type { Summary, TimelineEvent } from "../api/event";
 import { highlightsOf, parseSearch } from "../query/search";
 import { shortenIds } from "../text/ids";
-import { Folding, lineAt, signatureOf } from "./folding";
+import { areSimilar, lineAt, linesOf, unfoldRun } from "./folding";
 import { findExcerpt, splitAtMatches } from "./marks";
 import { Rows } from "./rows";
 
@@ -49,15 +49,14 @@ describe("folding", () => {
     [{ Change: true, Sentence: "version 1" }, { Change: true, Sentence: "version 2" }, false],
     [{ Sentence: "done" }, { ...error, Sentence: "done" }, false],
   ])("%j and %j are similar: %s", (one, other, isSimilar) => {
-    expect(signatureOf(event(one)) === signatureOf(event(other))).toBe(isSimilar);
+    expect(areSimilar(event(one), event(other))).toBe(isSimilar);
   });
 
   test("runs from three events on share a line, and stay unfolded when they grow", () => {
     const rows = new Rows();
     const add = (subjects: string) =>
       rows.addNewer([...subjects].map((Subject) => ({ event: event({ Subject }), ordinal: 0, bytes: 1 })));
-    const folding = new Folding();
-    const lines = (open = -1) => folding.linesOf(rows, (row) => row === rows.at(open));
+    const lines = (open = -1) => linesOf(rows, true, (row) => row === rows.at(open));
     const shown = (open?: number) =>
       lines(open)
         .map(({ number, run }) => `${number}${run ? `x${run}` : ""}`)
@@ -66,13 +65,12 @@ describe("folding", () => {
     expect(shown()).toBe("8x3 5 4 3x4");
     expect([9, 8, 6, 5, 3, 0, -1].map((number) => lineAt(lines(), number))).toEqual([0, 0, 0, 1, 3, 3, 3]);
     expect(shown(1)).toBe("8x3 5 4 3x4 2 1 0");
-    folding.setUnfolded(rows, lines()[0]!, true);
+    unfoldRun(rows, lines()[0]!, true);
     add("c");
     expect(shown()).toBe("9x4 8 7 6 5 4 3x4");
-    folding.setUnfolded(rows, lines()[0]!, false);
+    unfoldRun(rows, lines()[0]!, false);
     expect(shown()).toBe("9x4 5 4 3x4");
-    folding.isEnabled = false;
-    expect(lines()).toHaveLength(10);
+    expect(linesOf(rows, false, () => false)).toHaveLength(10);
   });
 });
 

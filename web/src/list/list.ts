@@ -1,6 +1,6 @@
 import { eventRef, type Row } from "../api/event";
 import type { Feed } from "./feed";
-import { Folding, type Line, lineAt } from "./folding";
+import { type Line, lineAt, linesOf, unfoldRun } from "./folding";
 import { LineView } from "./line-view";
 
 /** Lines that are rendered above and below the visible ones, for smooth scrolling. */
@@ -23,7 +23,7 @@ export class EventList {
   private readonly onOpen: (row: Row) => void;
   private readonly onFollow: () => void;
   private readonly onStall: () => void;
-  private readonly folding = new Folding();
+  private isFolded = true;
   private readonly views: LineView[] = [];
   /** The lines at the last draw. */
   private lines: Line[] = [];
@@ -107,7 +107,7 @@ export class EventList {
 
   /** Whether runs of similar events share one line. */
   setFolded(isFolded: boolean): void {
-    this.folding.isEnabled = isFolded;
+    this.isFolded = isFolded;
     this.requestDraw();
   }
 
@@ -161,13 +161,13 @@ export class EventList {
   /** Folds the rows again if they have changed. Returns by how many lines the first visible one has moved down. */
   private updateLines(): number {
     const { rows } = this.feed;
-    const key = `${rows.firstNumber} ${rows.endNumber} ${this.folding.isEnabled} ${this.open}`;
+    const key = `${rows.firstNumber} ${rows.endNumber} ${this.isFolded} ${this.open}`;
     if (key === this.linesKey) return 0;
     this.linesKey = key;
     const top = Math.min(this.lines.length - 1, Math.floor(this.element.scrollTop / this.lineHeight));
     const anchor = this.lines[top];
     const index = Number.parseInt(this.open, 10);
-    this.lines = this.folding.linesOf(rows, ({ event }) => event.Index === index && eventRef(event) === this.open);
+    this.lines = linesOf(rows, this.isFolded, ({ event }) => event.Index === index && eventRef(event) === this.open);
     return anchor ? lineAt(this.lines, anchor.number) - top : 0;
   }
 
@@ -250,7 +250,7 @@ export class EventList {
   }
 
   private setUnfolded(line: Line, isUnfolded: boolean): void {
-    this.folding.setUnfolded(this.feed.rows, line, isUnfolded);
+    unfoldRun(this.feed.rows, line, isUnfolded);
     this.linesKey = "";
   }
 
