@@ -57,6 +57,12 @@ tests:
       - { series: 'tidings_webhook_frames_missed_total{job="tidings", instance="s1", webhook="ops"}', values: "7x60" }
       - { series: 'tidings_counter_overflow_events_total{job="tidings", instance="s1", counter="backups"}', values: "7x60" }
       - { series: 'tidings_counter_paused{job="tidings", instance="s1", counter="backups"}', values: "0x60" }
+      - { series: 'tidings_inbox_failed_deliveries{job="tidings", instance="s1", inbox="ci"}', values: "0x60" }
+      - { series: 'tidings_inbox_deliveries_total{job="tidings", instance="s1", inbox="ci", result="refused"}', values: "7x60" }
+      - { series: 'tidings_inbox_wrong_secrets_total{job="tidings", instance="s1", inbox="ci"}', values: "7x60" }
+      - { series: 'tidings_inbox_spool_deliveries{job="tidings", instance="r1"}', values: "2x60" }
+      - { series: 'tidings_inbox_spool_forwarded_total{job="tidings", instance="r1"}', values: "0+100x60" }
+      - { series: 'tidings_inbox_spool_refused_total{job="tidings", instance="r1"}', values: "0x60" }
       - { series: 'tidings_events_overflow_total{job="tidings", instance="s1"}', values: "7x60" }
       - { series: 'tidings_events_lag_frames{job="tidings", instance="s1"}', values: "40x60" }
       - { series: 'tidings_events_frames_missed_total{job="tidings", instance="s1"}', values: "7x60" }
@@ -121,6 +127,12 @@ tests:
       - { series: 'tidings_webhook_frames_missed_total{job="tidings", instance="s1", webhook="ops"}', values: "0+200x60" }
       - { series: 'tidings_counter_overflow_events_total{job="tidings", instance="s1", counter="backups"}', values: "0+200x60" }
       - { series: 'tidings_counter_paused{job="tidings", instance="s1", counter="backups"}', values: "1x60" }
+      - { series: 'tidings_inbox_failed_deliveries{job="tidings", instance="s1", inbox="ci"}', values: "3x60" }
+      - { series: 'tidings_inbox_deliveries_total{job="tidings", instance="s1", inbox="ci", result="refused"}', values: "0+200x60" }
+      - { series: 'tidings_inbox_wrong_secrets_total{job="tidings", instance="s1", inbox="ci"}', values: "0+200x60" }
+      - { series: 'tidings_inbox_spool_deliveries{job="tidings", instance="r1"}', values: "2x60" }
+      - { series: 'tidings_inbox_spool_forwarded_total{job="tidings", instance="r1"}', values: "7x60" }
+      - { series: 'tidings_inbox_spool_refused_total{job="tidings", instance="r1"}', values: "1x60" }
       - { series: 'tidings_events_overflow_total{job="tidings", instance="s1"}', values: "0+200x60" }
       - { series: 'tidings_events_lag_frames{job="tidings", instance="s1"}', values: "0+50000x60" }
       - { series: 'tidings_events_frames_missed_total{job="tidings", instance="s1"}', values: "0+200x60" }
@@ -175,6 +187,11 @@ tests:
           - { labels: '{alertname="TidingsDeadLetters"}', value: 1 }
           - { labels: '{alertname="TidingsWebhookGivesUp"}', value: 1 }
           - { labels: '{alertname="TidingsWebhookMissesEvents"}', value: 1 }
+          - { labels: '{alertname="TidingsInboxDeliveriesFailed"}', value: 1 }
+          - { labels: '{alertname="TidingsInboxRefusesDeliveries"}', value: 1 }
+          - { labels: '{alertname="TidingsInboxSecretGuessed"}', value: 1 }
+          - { labels: '{alertname="TidingsInboxSpoolNotForwarded"}', value: 1 }
+          - { labels: '{alertname="TidingsSpooledDeliveriesRejected"}', value: 1 }
           - { labels: '{alertname="TidingsCounterOverflows"}', value: 1 }
           - { labels: '{alertname="TidingsCounterPaused"}', value: 1 }
           - { labels: '{alertname="TidingsEventKindsOverflow"}', value: 1 }

@@ -298,6 +298,40 @@ groups:
           summary: "Retention deleted events before the webhook {{ $labels.webhook }} got them. Raise retention.bytes and retention.age, or make the receiver faster."
 
   # Every server counts all events. event-alerts.yml has rules about the events themselves.
+  - name: tidings-inboxes
+    rules:
+      - alert: TidingsInboxDeliveriesFailed
+        expr: max by (job, inbox) (tidings_inbox_failed_deliveries) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} deliveries to the inbox {{ $labels.inbox }} have not become events. `tidings inbox deliveries {{ $labels.inbox }} --failed` gives the reasons."
+
+      - alert: TidingsInboxRefusesDeliveries
+        expr: sum by (job, inbox) (increase(tidings_inbox_deliveries_total{result="refused"}[10m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The inbox {{ $labels.inbox }} has refused deliveries, and some senders never retry. `tidings inbox get {{ $labels.inbox }}` gives their addresses and the reasons."
+
+      - alert: TidingsInboxSecretGuessed
+        expr: sum by (job, inbox) (increase(tidings_inbox_wrong_secrets_total[5m])) > 100
+        labels: { severity: critical }
+        annotations:
+          summary: "The inbox {{ $labels.inbox }} got {{ $value | humanize }} wrong secrets in 5 minutes. Someone guesses, or a sender has an old one: `tidings inbox get {{ $labels.inbox }}` gives the address."
+
+      - alert: TidingsInboxSpoolNotForwarded
+        expr: tidings_inbox_spool_deliveries > 0 and increase(tidings_inbox_spool_forwarded_total[10m]) == 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} deliveries to inboxes are only on the disk of {{ $labels.instance }}, which reaches no leader. Its log gives the reason."
+
+      - alert: TidingsSpooledDeliveriesRejected
+        expr: tidings_inbox_spool_refused_total > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} deliveries to {{ $labels.instance }} cannot be stored, because their inbox was removed or is full. Check inboxes/spool/refused.ndjson in its data directory, move the file away, and restart the agent."
+
   - name: tidings-counters
     rules:
       - alert: TidingsCounterOverflows

@@ -28,7 +28,8 @@ const CLUSTER_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(20);
 
 /// Tables of metrics with conditions for alerts: page and heading.
-const ALERT_TABLES: [(&str, &str); 4] = [
+const ALERT_TABLES: [(&str, &str); 5] = [
+    ("docs/inboxes.md", "## Monitor inboxes"),
     ("docs/counters.md", "## Monitor counters"),
     ("docs/operations.md", "## Monitor an agent"),
     ("docs/relays.md", "## Monitor a relay"),
@@ -116,6 +117,11 @@ fn metrics_in_alerts_and_dashboard_exist() -> Result<()> {
     output(
         Command::new(tidings()?)
             .args(["webhook", "add", "exec:/bin/false", "--name", "ops"])
+            .env("TIDINGS_ADDR", leader.url()),
+    )?;
+    output(
+        Command::new(tidings()?)
+            .args(["inbox", "add", "notes"])
             .env("TIDINGS_ADDR", leader.url()),
     )?;
     check_counters_of_event_alerts(&cluster)?;

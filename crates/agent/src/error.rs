@@ -139,6 +139,33 @@ pub enum StartError {
         #[source]
         source: Box<RelayError>,
     },
+    /// The agent cannot listen on the address for inboxes.
+    #[error(
+        "cannot listen on {address}; choose another address with --inbox-listen, or stop the program that uses it"
+    )]
+    InboxListen {
+        /// The address.
+        address: SocketAddr,
+        /// The reason.
+        #[source]
+        source: io::Error,
+    },
+    /// The certificate of the port for inboxes cannot be used.
+    #[error("cannot use TLS for inboxes; see inboxes.tls_cert")]
+    InboxTls {
+        /// The reason.
+        #[source]
+        source: Box<ServerTlsError>,
+    },
+    /// The spool of deliveries to inboxes cannot be opened.
+    #[error("cannot use the spool of the inboxes in {}", path.display())]
+    InboxSpool {
+        /// The directory that contains the spool.
+        path: PathBuf,
+        /// The reason.
+        #[source]
+        source: Box<dyn std::error::Error + Send + Sync>,
+    },
     /// A configured local socket cannot be created.
     #[error(
         "cannot create a socket for events of local programs; see socket.paths (flag --socket)"

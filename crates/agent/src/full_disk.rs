@@ -93,6 +93,7 @@ pub(crate) async fn serve_until_space(
     let listening = Listening {
         http: port.address(),
         https: tls.is_some(),
+        inboxes: None,
         peer: None,
         gossip: None,
         serf_rpc: None,

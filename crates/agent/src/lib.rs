@@ -42,8 +42,8 @@ pub use agent::Agent;
 pub use config::Installation;
 pub use config::{
     BrokerConfig, Config, ConfigError, DATA_DIR_DEFAULT, DataDir, DeliveryConfig,
-    GOSSIP_ADDRESS_DEFAULT, GlusterConfig, HTTP_ADDRESS_DEFAULT, HttpConfig, Layers, LimitsConfig,
-    LinksConfig, LoadedConfig, LogConfig, LogFormat, LogLevel, NodeConfig, Origin,
+    GOSSIP_ADDRESS_DEFAULT, GlusterConfig, HTTP_ADDRESS_DEFAULT, HttpConfig, InboxesConfig, Layers,
+    LimitsConfig, LinksConfig, LoadedConfig, LogConfig, LogFormat, LogLevel, NodeConfig, Origin,
     PEERS_ADDRESS_DEFAULT, PeersConfig, PoolProfile, Problem, RelayConfig, RetentionConfig,
     SERF_RPC_ADDRESS_DEFAULT, SerfConfig, ServerConfig, SocketConfig, SpoolConfig, StoreConfig,
     StreamConfig, TimelineConfig, VerifyDepth, reference, sample,

@@ -14,6 +14,9 @@ pub struct Listening {
     /// Whether the HTTP API uses TLS, so that its addresses begin with `https://`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub https: bool,
+    /// The address that serves only inboxes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub inboxes: Option<SocketAddr>,
     /// Address for other servers, if the agent is a server of a cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer: Option<SocketAddr>,
@@ -138,6 +141,7 @@ mod tests {
         let listening = Listening {
             http: SocketAddr::from(([127, 0, 0, 1], 7480)),
             https: false,
+            inboxes: None,
             peer: None,
             gossip: None,
             serf_rpc: None,

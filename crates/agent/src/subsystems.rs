@@ -30,6 +30,7 @@ use crate::roles::known_servers::{KnownServers, MemberTrust};
 use crate::roles::{Role, RolePorts};
 use crate::sources::followers::Followers;
 use crate::sources::gluster::{GlusterReceiver, GlusterServerId, RunningReceiver};
+use crate::sources::inboxes::Inboxes;
 use crate::sources::sockets::{EventsSockets, RunningSockets};
 use crate::sources::task_logs::TaskLogs;
 use crate::sources::timeline_sink::TimelineSink;
@@ -47,6 +48,7 @@ pub(crate) struct BoundSubsystems {
     data_dir: PathBuf,
     http_listener: TcpListener,
     http_tls: Option<ServerTls>,
+    inboxes: Inboxes,
     pool: Option<PoolMember>,
     sockets: EventsSockets,
     gluster_server: Arc<GlusterServerId>,
@@ -64,6 +66,7 @@ pub(crate) struct RunningSubsystems {
     pub(crate) role: Role,
     pub(crate) http: HttpServer,
     pub(crate) http_listener: TcpListener,
+    pub(crate) inboxes: Inboxes,
     pub(crate) pool: Option<PoolMember>,
     indexer: Option<Indexer>,
     delivery: Option<Delivery>,
@@ -102,6 +105,7 @@ impl BoundSubsystems {
         let mut listening = Listening {
             http: port.address(),
             https: http_tls.is_some(),
+            inboxes: None,
             peer: role_ports.peer(),
             gossip: None,
             serf_rpc: None,
@@ -151,6 +155,8 @@ impl BoundSubsystems {
             }
             let followers = Followers::of_all_sources(config)?;
             let task_logs = TaskLogs::start(config, role.backend())?;
+            let inboxes = Inboxes::start(config, data_dir, &role).await?;
+            listening.inboxes = inboxes.address();
             let http_listener = port.listen().map_err(unbound)?;
             let listening_file = ListeningFile::write(data_dir, &listening).map_err(|source| {
                 StartError::ListeningFile {
@@ -165,6 +171,7 @@ impl BoundSubsystems {
                 data_dir: data_dir.to_owned(),
                 http_listener,
                 http_tls,
+                inboxes,
                 pool,
                 sockets,
                 gluster_server,
@@ -194,6 +201,11 @@ impl BoundSubsystems {
             Some(pool) => ApiShared::new().with_pool(pool.api()),
             None => ApiShared::new(),
         };
+        let mut inboxes = self.inboxes;
+        (inboxes.serve(&self.role, config)).map_err(|error| RunError::Http {
+            reason: format!("cannot start the HTTP server for inboxes: {error}"),
+        })?;
+        shared = inboxes.add_to(shared);
         shared = shared.with_status_source(self.join_report);
         shared = shared.with_status_source(self.sockets.status_source());
         if let Some(gluster) = &self.gluster {
@@ -203,7 +215,8 @@ impl BoundSubsystems {
             shared = shared.with_status_source(followers.clone());
         }
         let (http_tls, peers_tls) = (self.http_tls, self.role.tls());
-        let certificates = PresentedCertificates::new(config, http_tls.as_ref(), peers_tls);
+        let certificates =
+            PresentedCertificates::new(config, http_tls.as_ref(), inboxes.tls(), peers_tls);
         if let Some(certificates) = &certificates {
             shared = shared.with_status_source(certificates.clone());
         }
@@ -249,6 +262,7 @@ impl BoundSubsystems {
         Ok(RunningSubsystems {
             http,
             http_listener: self.http_listener,
+            inboxes,
             pool: self.pool,
             indexer,
             sockets: self.sockets.serve(&sink),
@@ -306,9 +320,11 @@ impl RunningSubsystems {
         }
         // The HTTP server has the only other handle to this socket. The port closes when it stops.
         drop(self.http_listener);
-        if !self.http.stop().await {
+        let mut inboxes = self.inboxes;
+        if !tokio::join!(self.http.stop(), inboxes.close_port()).0 {
             warn!("requests did not end within http.shutdown_grace and were aborted");
         }
+        inboxes.stop().await;
         // Waits for its thread, which writes to the data directory. An error means that the runtime stops.
         let _ = tokio::task::spawn_blocking(move || drop(self.indexer)).await;
         // The next agent can open the data directory once the role has stopped, and then writes this file.

@@ -36,6 +36,7 @@ use crate::program::completions::CompletionsArgs;
 use crate::program::man::ManArgs;
 use crate::serf::PoolVerb;
 use crate::sinks::counter::CounterVerb;
+use crate::sinks::inbox::InboxVerb;
 use crate::sinks::listen::ListenArgs;
 use crate::sinks::webhook::WebhookVerb;
 use crate::terminal::output::OutputArgs;
@@ -66,8 +67,8 @@ const VERB_GROUPS: [(&str, &[&str]); 7] = [
     ),
     ("Access", &["token", "policy", "issuer", "app", "tls"]),
     (
-        "Webhooks, other sinks and alerts",
-        &["webhook", "deliveries", "listen", "counter"],
+        "Webhooks, inboxes and alerts",
+        &["webhook", "deliveries", "listen", "inbox", "counter"],
     ),
     (
         "Pool of members (Serf)",
@@ -107,7 +108,7 @@ const VERBS_THAT_IGNORE_CONNECTION: [&str; 5] = [
     "version",
 ];
 
-/// Verbs for events or entries of one namespace. `counter` and `webhook` have options of their own.
+/// Verbs for events or entries of one namespace. `counter`, `inbox` and `webhook` have options of their own.
 const VERBS_WITH_NAMESPACE: [&str; 8] = [
     "diff", "count", "explain", "history", "publish", "state", "stream", "top",
 ];
@@ -383,6 +384,19 @@ Examples:
 
 Servers send to loopback only if delivery.allow permits it, as it does with `tidings agent --dev`.")]
     Listen(ListenArgs),
+    /// Receive the webhooks of Alertmanager, GitHub and other systems as events
+    #[command(aliases = ["inboxes"])]
+    #[command(
+        subcommand,
+        after_help = "\
+Examples:
+  tidings inbox add alerts --from alertmanager
+  tidings inbox try alerts notification.json
+  tidings inbox get alerts
+
+Every server and relay accepts deliveries at /v1/inbox/NAME."
+    )]
+    Inbox(InboxVerb),
     /// Count events for alerts in Prometheus
     #[command(aliases = ["counters"])]
     #[command(
@@ -675,7 +689,8 @@ mod tests {
             for option in ["addr", "token", "token-file", "ca-cert", "tls-server-name"] {
                 assert_eq!(is_listed(option), connects, "{path} --{option}");
             }
-            let has_own = ["counter add", "webhook add", "webhook mod"].contains(&path);
+            let has_own =
+                ["counter add", "inbox add", "webhook add", "webhook mod"].contains(&path);
             let has_namespace = is_in(&VERBS_WITH_NAMESPACE) || has_own;
             assert_eq!(is_listed("namespace"), has_namespace, "{path}");
         });

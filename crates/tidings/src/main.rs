@@ -34,7 +34,7 @@ use crate::events::{
 };
 use crate::process::runtime::block_on;
 use crate::program::{completions, man, version};
-use crate::sinks::{counter, deliveries, listen, webhook};
+use crate::sinks::{counter, deliveries, inbox, listen, webhook};
 
 fn main() -> ExitCode {
     #[cfg(target_os = "linux")]
@@ -81,6 +81,7 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         Verb::Server(verb) => block_on(server::run(verb, || connection.client())),
         Verb::Webhook(verb) => block_on(webhook::run(*verb, connection.client()?)),
         Verb::Deliveries(args) => block_on(deliveries::run(args, connection.client()?)),
+        Verb::Inbox(verb) => block_on(inbox::run(verb, connection.client()?)),
         Verb::Counter(verb) => block_on(counter::run(verb, connection.client()?)),
         Verb::Listen(args) => block_on(listen::run(args)),
         Verb::Token(verb) => block_on(token::run(verb, connection.client()?)),

@@ -1,7 +1,9 @@
-//! Webhooks of real agents that are killed during delivery.
+//! Webhooks of real agents that are killed during delivery, and inboxes.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+#[path = "webhook/inboxes/mod.rs"]
+mod inboxes;
 mod real_agent;
 
 use std::collections::{BTreeMap, BTreeSet};

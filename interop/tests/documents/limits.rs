@@ -81,6 +81,18 @@ kubernetes-reference kubernetes/follower OWNER_WAIT_MAX waits up to {} for an ow
 kubernetes-reference kubernetes/follower LIST_WAIT_MAX up to {} while
 kubernetes-reference kubernetes/follower DELETED_OBJECTS_MAX the last {} deleted objects
 kubernetes-reference kubernetes/follower HELD_BYTES_MAX they have {} in one watch
+inboxes inbound/inboxes SIGNED_TIME_TOLERANCE_S from the agent's by {}.
+inboxes inbound/inboxes OLD_SECRETS_MAX The last {} replaced secrets
+inboxes http/api LEADER_WAIT_MAX has answered within {}.
+inboxes http/api KEYS_REFRESH_INTERVAL asks for changes every {} and
+inboxes inbound/inboxes ACCEPTED_MAX the last {} accepted
+inboxes inbound/inboxes REFUSED_MAX and {} refused deliveries
+inboxes inbound/inboxes INBOXES_MAX There can be {} inboxes
+inboxes core/api-types INBOX_BODY_BYTES_MAX A body has at most {},
+inboxes inbound/inboxes FAILED_MAX stores {} failed deliveries
+inboxes inbound/inboxes FAILED_BYTES_MAX or {} of them
+inboxes inbound/inboxes FAILED_IN_ALL_MAX all inboxes together {}.
+inboxes inbound/inboxes ALERTS_MAX remember {} alerts
 logs nomad/logs DELETED_FILES_MAX and {} files
 logs nomad/logs PARTIAL_LINE_DELAY after {} without output
 logs nomad/logs RETRY_AFTER_MAX `Retry-After` counts up to {}.

@@ -25,8 +25,8 @@ pub use origin::{Origin, Problem};
 pub use reference::{reference, sample};
 pub use sections::{
     BrokerConfig, Config, DATA_DIR_DEFAULT, DataDir, DeliveryConfig, GOSSIP_ADDRESS_DEFAULT,
-    GlusterConfig, HTTP_ADDRESS_DEFAULT, HttpConfig, LimitsConfig, LinksConfig, LogConfig,
-    LogFormat, LogLevel, NodeConfig, PEERS_ADDRESS_DEFAULT, PeersConfig, PoolProfile, RelayConfig,
-    RetentionConfig, SERF_RPC_ADDRESS_DEFAULT, SerfConfig, ServerConfig, SocketConfig, SpoolConfig,
-    StoreConfig, StreamConfig, TimelineConfig, VerifyDepth,
+    GlusterConfig, HTTP_ADDRESS_DEFAULT, HttpConfig, InboxesConfig, LimitsConfig, LinksConfig,
+    LogConfig, LogFormat, LogLevel, NodeConfig, PEERS_ADDRESS_DEFAULT, PeersConfig, PoolProfile,
+    RelayConfig, RetentionConfig, SERF_RPC_ADDRESS_DEFAULT, SerfConfig, ServerConfig, SocketConfig,
+    SpoolConfig, StoreConfig, StreamConfig, TimelineConfig, VerifyDepth,
 };

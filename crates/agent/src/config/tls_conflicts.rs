@@ -6,7 +6,8 @@ use crate::config::sections::{Config, HttpConfig, PeersConfig};
 
 pub(super) fn conflicts(config: &Config) -> impl Iterator<Item = Conflict> {
     let peers = peers_conflict(&config.peers);
-    peers.into_iter().chain(http_conflict(&config.http))
+    let ports = [http_conflict(&config.http), config.inboxes.conflict()];
+    peers.into_iter().chain(ports.into_iter().flatten())
 }
 
 fn http_conflict(http: &HttpConfig) -> Option<Conflict> {

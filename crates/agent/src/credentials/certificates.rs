@@ -10,7 +10,7 @@ use tidings_tls::{CertificateInfo, ServerTls, ServerTlsFiles};
 use tracing::warn;
 
 use crate::config::exposure::is_loopback;
-use crate::config::{Config, HttpConfig, PeersConfig};
+use crate::config::{Config, HttpConfig, InboxesConfig, PeersConfig};
 use crate::credentials::secret_file::{peers_secrets_with_marks, read_peers_secrets};
 use crate::credentials::token::configured_token;
 use crate::error::StartError;
@@ -35,6 +35,19 @@ pub(crate) fn http_tls(http: &HttpConfig) -> Result<Option<ServerTls>, StartErro
     };
     let read = ServerTls::from_files(files, &HTTP_PROTOCOLS);
     read.map(Some).map_err(|source| StartError::HttpTls {
+        source: Box::new(source),
+    })
+}
+
+/// Reads the files of `inboxes.tls_…`. `None` if the port of the inboxes does not use TLS.
+pub(crate) fn inboxes_tls(inboxes: &InboxesConfig) -> Result<Option<ServerTls>, StartError> {
+    let files = inboxes.tls_cert.as_deref().map(|cert| ServerTlsFiles {
+        cert,
+        key: inboxes.tls_key.as_deref(),
+        client_ca: None,
+    });
+    let read = files.map(|files| ServerTls::from_files(files, &HTTP_PROTOCOLS));
+    read.transpose().map_err(|source| StartError::InboxTls {
         source: Box::new(source),
     })
 }
@@ -91,6 +104,7 @@ fn is_local_server(config: &Config) -> bool {
 pub fn check_certificates(config: &Config) -> Result<Vec<String>, StartError> {
     let certificates = PresentedCertificates {
         http: http_tls(&config.http)?,
+        inboxes: inboxes_tls(&config.inboxes)?,
         peers: peers_tls(config)?.filter(|_| has_files(&config.peers)),
     };
     Ok(certificates.warnings(SystemTime::now()))
@@ -104,6 +118,7 @@ fn has_files(peers: &PeersConfig) -> bool {
 /// The certificates that can expire. A renewal replaces them here too.
 pub(crate) struct PresentedCertificates {
     http: Option<ServerTls>,
+    inboxes: Option<ServerTls>,
     peers: Option<PeersTls>,
 }
 
@@ -112,14 +127,16 @@ impl PresentedCertificates {
     pub(crate) fn new(
         config: &Config,
         http: Option<&ServerTls>,
+        inboxes: Option<&ServerTls>,
         peers: Option<&PeersTls>,
     ) -> Option<Arc<PresentedCertificates>> {
         let peers = peers.filter(|_| has_files(&config.peers));
-        if http.is_none() && peers.is_none() {
+        if http.is_none() && inboxes.is_none() && peers.is_none() {
             return None;
         }
         Some(Arc::new(PresentedCertificates {
             http: http.cloned(),
+            inboxes: inboxes.cloned(),
             peers: peers.cloned(),
         }))
     }
@@ -128,7 +145,8 @@ impl PresentedCertificates {
     fn all(&self) -> impl Iterator<Item = (&'static str, CertificateInfo)> {
         let http = self.http.as_ref().and_then(ServerTls::certificate);
         let peers = self.peers.as_ref().and_then(PeersTls::certificate);
-        let all = [("http", http), ("peers", peers)];
+        let inboxes = self.inboxes.as_ref().and_then(ServerTls::certificate);
+        let all = [("http", http), ("inboxes", inboxes), ("peers", peers)];
         all.into_iter()
             .filter_map(|(section, info)| Some((section, info?)))
     }
@@ -223,7 +241,8 @@ mod tests {
             let warnings = check_certificates(&config).unwrap();
             assert_eq!(warnings.len(), usize::from(warning.is_some()), "{days}");
             let tls = http_tls(&config.http).unwrap();
-            let certificates = PresentedCertificates::new(&config, tls.as_ref(), None).unwrap();
+            let certificates =
+                PresentedCertificates::new(&config, tls.as_ref(), None, None).unwrap();
             let status = certificates.status_section();
             assert_eq!(status[0]["Name"], "http");
             let shown = status[0]["Warning"].as_str();

@@ -24,6 +24,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(60);
 pub(crate) enum Credential {
     Token,
     HttpTls,
+    InboxTls,
     PeersTls,
     RelayAccess,
     SerfRpcAuth,
@@ -50,9 +51,10 @@ struct WatchedCredential {
 
 impl Credential {
     /// The token comes first, because a relay may use it for its servers.
-    const ALL: [Credential; 6] = [
+    const ALL: [Credential; 7] = [
         Credential::Token,
         Credential::HttpTls,
+        Credential::InboxTls,
         Credential::PeersTls,
         Credential::RelayAccess,
         Credential::SerfRpcAuth,
@@ -69,6 +71,7 @@ impl Credential {
         } = config;
         let paths = match self {
             Credential::HttpTls => vec![&http.tls_cert, &http.tls_key, &http.tls_client_ca],
+            Credential::InboxTls => vec![&config.inboxes.tls_cert, &config.inboxes.tls_key],
             Credential::PeersTls if peers.tls_cert.is_some() => {
                 vec![&peers.tls_cert, &peers.tls_key, &peers.tls_ca]
             }
@@ -97,6 +100,7 @@ impl Credential {
         match self {
             Credential::Token => "the token of the HTTP API",
             Credential::HttpTls => "the certificates of the HTTP API",
+            Credential::InboxTls => "the certificate of the inboxes",
             Credential::PeersTls => "the certificates for other servers",
             Credential::RelayAccess => "the relay's token and certificates for servers",
             Credential::SerfRpcAuth => "the secret of the Serf RPC",

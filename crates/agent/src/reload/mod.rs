@@ -18,7 +18,7 @@ use tracing::{error, info, warn};
 
 use crate::config::Config;
 use crate::config::reload::{MergedConfig, merge};
-use crate::credentials::certificates::{has_peers_tls, http_tls};
+use crate::credentials::certificates::{has_peers_tls, http_tls, inboxes_tls};
 use crate::credentials::secret_file::read_rpc_auth;
 use crate::credentials::token::{TokenText, load_token};
 use crate::error_chain;
@@ -177,6 +177,10 @@ impl RunningAgent {
         self.config = merged.config;
         self.token = token;
         self.credential_files = credential_files;
+        // The new fingerprints would hide a change since the last check.
+        if self.subsystems.inboxes.tls().is_some() {
+            self.renew(Credential::InboxTls);
+        }
     }
 
     /// Reads the files of a credential, uses them, and logs the result.
@@ -205,6 +209,13 @@ impl RunningAgent {
                 let token = self.token.clone();
                 if self.replace_http_tls(tls) && token.is_none() {
                     self.replace_http_server(&config, token.as_ref())?;
+                }
+            }
+            Credential::InboxTls => {
+                let read = inboxes_tls(&config.inboxes).map_err(|error| error_chain(&error))?;
+                match self.subsystems.inboxes.tls().zip(read) {
+                    Some((running, read)) => running.replace(&read),
+                    None => return Ok(false),
                 }
             }
             Credential::PeersTls => match role.read_tls(&config)? {
@@ -299,7 +310,8 @@ impl RunningAgent {
         // The old server finishes its requests in the background.
         let old = std::mem::replace(&mut subsystems.http, next);
         tokio::spawn(old.stop());
-        Ok(())
+        (subsystems.inboxes.serve(&subsystems.role, config))
+            .map_err(|error| format!("cannot start a new HTTP server for inboxes: {error}"))
     }
 }
 

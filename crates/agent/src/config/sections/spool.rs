@@ -27,6 +27,7 @@ pub(super) static SECTION: Section = Section {
         "spool.bytes_max",
         &Field::new(|c| &mut c.bytes_max, Size(MIB..=64 * TIB)),
         "Disk space for the events. When it is full, the relay rejects new events with 507 and \
-         keeps the stored ones.",
+         keeps the stored ones. Deliveries to inboxes have a spool of the same size, also on \
+         servers.",
     )],
 };

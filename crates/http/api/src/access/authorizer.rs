@@ -28,6 +28,8 @@ pub(crate) enum Action {
     ReadHealth,
     /// Load the web page. Needs no token, because the page has no data and asks for the token itself.
     ReadPage,
+    /// Deliver to an inbox. Needs no token, because the handler authenticates the sender by the inbox's secret.
+    Deliver,
     /// Read the API description.
     ReadDescription,
     /// Follow events.
@@ -48,9 +50,9 @@ pub(crate) enum Action {
     ReadCatalog,
     /// Register event types.
     ChangeCatalog,
-    /// Read webhooks, their deliveries, and counters.
+    /// Read webhooks, inboxes, their deliveries, and counters.
     ReadWebhooks,
-    /// Change webhooks, their deliveries, and counters.
+    /// Change webhooks, inboxes, their deliveries, and counters.
     ChangeWebhooks,
     /// Read the servers, settings, and digests of the whole history.
     ReadServers,
@@ -62,7 +64,7 @@ pub(crate) enum Action {
     ReadAccess,
     /// Change tokens, policies and applications.
     ChangeAccess,
-    /// Check the token of a client of a relay, or report that the relay has denied a request.
+    /// Act as a relay: check the credentials of its clients, and pass on its denials and its deliveries to inboxes.
     CheckTokens,
 }
 
@@ -79,9 +81,11 @@ impl Action {
     pub(crate) fn requirement(self) -> Requirement {
         let right = Requirement::Right;
         match self {
-            Action::ReadHealth | Action::ReadPage | Action::ReadDescription | Action::ReadOwn => {
-                Requirement::Nothing
-            }
+            Action::ReadHealth
+            | Action::ReadPage
+            | Action::Deliver
+            | Action::ReadDescription
+            | Action::ReadOwn => Requirement::Nothing,
             Action::ReadEvents | Action::ReadEventsSocket | Action::ReadState => {
                 Requirement::Events(Permission::Read)
             }

@@ -1,3 +1,4 @@
+pub(crate) mod inboxes;
 pub(crate) mod past_lists;
 pub(crate) mod payload_validation;
 pub(crate) mod permits;
@@ -30,6 +31,7 @@ use crate::access::refusal_log::RefusalLog;
 use crate::access::relay_applications::RelayApplications;
 use crate::access::relay_callers::RelayCallers;
 use crate::access::wrong_tokens::WrongTokens;
+use crate::app::inboxes::{InboxTask, Inboxes};
 use crate::app::past_lists::PastLists;
 use crate::app::payload_validation::payload_validators;
 use crate::app::permits::Permits;
@@ -64,6 +66,7 @@ pub struct ApiShared {
     question_slots: Arc<QuestionSlots>,
     limits_by_address: Arc<LimitsByAddress>,
     wrong_tokens: Arc<WrongTokens>,
+    inboxes: Option<Arc<Inboxes>>,
 }
 
 impl ApiShared {
@@ -84,6 +87,7 @@ impl ApiShared {
             question_slots: Arc::default(),
             limits_by_address: Arc::default(),
             wrong_tokens: Arc::default(),
+            inboxes: None,
         }
     }
 
@@ -99,6 +103,14 @@ impl ApiShared {
     pub fn with_indexes(self, indexes: Arc<Indexes>) -> ApiShared {
         ApiShared {
             indexes: Some(indexes),
+            ..self
+        }
+    }
+
+    /// Adds the agent's inboxes. Without them, a server has no spool for deliveries, and a relay accepts none.
+    pub fn with_inboxes(self, task: &InboxTask) -> ApiShared {
+        ApiShared {
+            inboxes: Some(Arc::clone(&task.inboxes)),
             ..self
         }
     }
@@ -151,6 +163,7 @@ pub(crate) struct App {
     pub(crate) denial_check: DenialCheck,
     pub(crate) callers: Callers,
     pub(crate) counters: Counters,
+    pub(crate) inboxes: Arc<Inboxes>,
     pub(crate) jwt_callers: JwtCallers,
     pub(crate) refusal_log: RefusalLog,
     pub(crate) relay_callers: RelayCallers,
@@ -175,7 +188,17 @@ pub(crate) struct App {
 
 impl App {
     pub(crate) fn new(backend: Backend, config: ApiConfig, shared: &ApiShared) -> App {
+        let inboxes = shared.inboxes.clone().unwrap_or_else(|| {
+            Arc::new(Inboxes::new(
+                &backend,
+                &config.node_name,
+                &config.limits,
+                None,
+            ))
+        });
+        inboxes.set_limits(&config.limits);
         App {
+            inboxes,
             authorizer: Authorizer::new(&config.http),
             denial_check: DenialCheck::default(),
             callers: Callers::default(),

@@ -50,7 +50,7 @@ impl AsRef<[u8]> for SentList {
 pub(crate) struct BlockingWork(Arc<Semaphore>);
 
 impl BlockingWork {
-    fn new(jobs_max: usize) -> BlockingWork {
+    pub(super) fn new(jobs_max: usize) -> BlockingWork {
         BlockingWork(Arc::new(Semaphore::new(jobs_max)))
     }
 

@@ -32,6 +32,8 @@ pub struct ApiConfig {
     pub delivery: DeliveryPolicy,
     /// Links from events to other tools.
     pub links: Vec<LinkConfig>,
+    /// Whether the server has no other route than that of deliveries to inboxes. Default false.
+    pub only_inboxes: bool,
 }
 
 impl Default for ApiConfig {
@@ -47,6 +49,7 @@ impl Default for ApiConfig {
             state: StateConfig::default(),
             delivery: DeliveryPolicy::default(),
             links: Vec::new(),
+            only_inboxes: false,
         }
     }
 }

@@ -16,6 +16,7 @@ use crate::access::caller::Caller;
 use crate::app::App;
 use crate::backend::upstream::{ForwardRequest, ForwardResponse, Upstream};
 use crate::error::ApiError;
+use crate::handling::inbox_address::{INBOX_ORIGIN, inbox_origin};
 use crate::handling::request_body::read_body;
 use crate::protocol::peer_address::PeerAddress;
 use crate::protocol::sequence_header::SEQUENCE_HEADER;
@@ -42,7 +43,12 @@ pub(crate) async fn forward(
 ) -> Result<Response, ApiError> {
     let (parts, body) = request.into_parts();
     let body = read_body(app, body, app.config.publish.body_bytes).await?;
-    let request = forward_request(parts, Bytes::copy_from_slice(&body));
+    let names_inboxes = parts.uri.path().starts_with("/v1/inboxes") && app.inboxes.is_enabled();
+    let origin = names_inboxes.then(|| inbox_origin(app, &parts.uri, &parts.headers));
+    let mut request = forward_request(parts, Bytes::copy_from_slice(&body));
+    if let Some(Ok(origin)) = origin.map(HeaderValue::try_from) {
+        request.headers.insert(INBOX_ORIGIN, origin);
+    }
     Ok(response(upstream.forward(request).await?))
 }
 

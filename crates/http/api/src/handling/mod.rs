@@ -4,6 +4,7 @@ pub(crate) mod blocking_query;
 pub(crate) mod filter_parameters;
 pub(crate) mod forward;
 pub(crate) mod freshness;
+pub(crate) mod inbox_address;
 pub(crate) mod item_list;
 pub(crate) mod propose;
 pub(crate) mod request_body;

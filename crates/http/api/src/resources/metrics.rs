@@ -15,6 +15,7 @@ use crate::backend::Backend;
 use crate::backend::timeline::{PeersStatus, Timeline, TimelineStatus};
 use crate::error::ApiError;
 use crate::resources::counters;
+use crate::resources::inboxes;
 use crate::resources::webhooks;
 
 /// `GET /v1/metrics`.
@@ -43,6 +44,7 @@ pub(crate) async fn metrics(
             upstream.metrics()
         }
     };
+    text = inboxes::metrics::render(&app.inboxes, text).await?;
     if let Some(pool) = &app.pool {
         metrics.extend(pool.metrics().await);
     }

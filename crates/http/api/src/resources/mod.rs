@@ -6,6 +6,7 @@ pub(crate) mod catalog;
 pub(crate) mod counters;
 pub(crate) mod gluster;
 pub(crate) mod history;
+pub(crate) mod inboxes;
 pub(crate) mod issuers;
 pub(crate) mod metrics;
 pub(crate) mod nomad_api;

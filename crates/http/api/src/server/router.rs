@@ -21,6 +21,7 @@ use crate::access::authorizer::{Action, presented_token};
 use crate::access::caller::Caller;
 use crate::access::limits_by_address::{Caller as LimitedCaller, LimitsByAddress};
 use crate::app::App;
+use crate::app::inboxes::relay::RELAYED_PATH;
 use crate::backend::Backend;
 use crate::backend::upstream::Upstream;
 use crate::error::ApiError;
@@ -29,6 +30,7 @@ use crate::handling::request_body::with_decoded_body;
 use crate::protocol::cors;
 use crate::protocol::peer_address::PeerAddress;
 use crate::resources::audit;
+use crate::resources::inboxes::receive::DELIVERY_PATH;
 use crate::resources::stream::{self, DisguisedStatus};
 use crate::server::authorization::{Authorization, Denial};
 use crate::server::revocation::until_revoked;
@@ -40,7 +42,8 @@ pub(crate) fn router(app: &Arc<App>) -> Router {
 }
 
 fn add_routes(app: &Arc<App>, mut router: Router<Arc<App>>) -> Router {
-    let table = table();
+    let mut table = table();
+    table.retain(|route| !app.config.only_inboxes || route.action == Action::Deliver);
     for route in &table {
         router = router.route(route.path, route.handler.clone());
     }
@@ -77,6 +80,8 @@ async fn handle(
     let path = path.as_ref().map_or("", MatchedPath::as_str);
     let mut response = match cors::preflight(origin, request.method(), request.headers()) {
         Some(response) => response,
+        // A signature covers the bytes as they were sent, and the inbox's secret replaces the token.
+        None if path == DELIVERY_PATH => next.run(request).await,
         None => with_decoded_body(app, request, |request| gate.respond(path, request, next)).await,
     };
     cors::add_headers(origins, origin, response.headers_mut());
@@ -180,7 +185,7 @@ impl Gate {
             return next.run(request).await;
         };
         let forwarded = match path {
-            SNAPSHOT_PATH => forward_streaming(upstream, request).await,
+            SNAPSHOT_PATH | RELAYED_PATH => forward_streaming(upstream, request).await,
             _ => forward(&self.app, upstream, request).await,
         };
         forwarded.unwrap_or_else(IntoResponse::into_response)

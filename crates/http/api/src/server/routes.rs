@@ -11,16 +11,19 @@ use tidings_api_types::nomad::ENDPOINTS;
 
 use crate::access::authorizer::Action;
 use crate::app::App;
+use crate::app::inboxes::relay::{KEYS_PATH, RELAYED_PATH};
 use crate::resources::audit::{self, DENIED_PATH};
+use crate::resources::inboxes::receive::DELIVERY_PATH;
 use crate::resources::{
-    applications, catalog, counters, gluster, history, issuers, metrics, nomad_api, policies,
-    publish, reporters, servers, snapshot, state, status, stream, tokens, user_events, webhooks,
+    applications, catalog, counters, gluster, history, inboxes, issuers, metrics, nomad_api,
+    policies, publish, reporters, servers, snapshot, state, status, stream, tokens, user_events,
+    webhooks,
 };
 
 /// The only path whose errors have Nomad's format.
 pub(crate) const NOMAD_STREAM_PATH: &str = "/v1/event/stream";
 
-/// The only path whose bodies may be too large for memory.
+/// A path whose bodies may be too large for memory.
 pub(crate) const SNAPSHOT_PATH: &str = "/v1/snapshot";
 
 /// A method of a path.
@@ -130,6 +133,20 @@ pub(crate) fn table() -> Vec<Route> {
         get("/v1/counters/{name}", ReadWebhooks, counters::get),
         put("/v1/counters/{name}", ChangeWebhooks, counters::put),
         delete("/v1/counters/{name}", ChangeWebhooks, counters::delete),
+        post(DELIVERY_PATH, Deliver, inboxes::receive::receive).local(),
+        put(DELIVERY_PATH, Deliver, inboxes::receive::receive).local(),
+        get("/v1/inboxes", ReadWebhooks, inboxes::management::list),
+        get("/v1/inboxes/{name}", ReadWebhooks, inboxes::management::get),
+        put("/v1/inboxes/{name}", ChangeWebhooks, inboxes::management::put),
+        delete("/v1/inboxes/{name}", ChangeWebhooks, inboxes::management::delete),
+        post("/v1/inboxes/{name}/try", ReadWebhooks, inboxes::deliveries::try_body),
+        get("/v1/inboxes/{name}/deliveries", ReadWebhooks, inboxes::deliveries::last),
+        get("/v1/inboxes/{name}/failed", ReadWebhooks, inboxes::deliveries::list_failed),
+        delete("/v1/inboxes/{name}/failed", ChangeWebhooks, inboxes::deliveries::drop_failed),
+        get("/v1/inboxes/{name}/failed/{id}", ReadWebhooks, inboxes::deliveries::get_failed),
+        post("/v1/inboxes/{name}/failed/retry", ChangeWebhooks, inboxes::deliveries::retry_failed),
+        get(KEYS_PATH, CheckTokens, inboxes::relayed::keys),
+        post(RELAYED_PATH, CheckTokens, inboxes::relayed::deliveries),
         // The handler checks the rights.
         get("/v1/gluster/settings", ReadOwn, gluster::settings::get),
         put("/v1/gluster/settings", ChangeServers, gluster::settings::put),
@@ -213,7 +230,7 @@ mod tests {
         for route in table().iter().filter(|it| it.action != Action::ReadPage) {
             let path = route.path.replace("{*", "{");
             let method = route.method.as_str().to_ascii_lowercase();
-            let is_open = route.action == Action::ReadHealth;
+            let is_open = matches!(route.action, Action::ReadHealth | Action::Deliver);
             routed.insert((path, method, !route.needs_server, is_open));
         }
         let document: Value = serde_json::from_str(OPENAPI_DOCUMENT).unwrap();

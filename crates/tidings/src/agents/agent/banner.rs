@@ -101,7 +101,9 @@ pub fn render(agent: &Agent, dev: bool, protection: &Protection) -> String {
         Some(gossip) => format!(", gossip on {gossip}"),
         None => String::new(),
     };
-    let mut text = format!("listening on {url}{peers}{pool}, data in {data_dir}\n");
+    let inboxes = listening.inboxes.map(|it| format!(", inboxes on {it}"));
+    let inboxes = inboxes.unwrap_or_default();
+    let mut text = format!("listening on {url}{peers}{pool}{inboxes}, data in {data_dir}\n");
     if protection.is_set(listening) {
         let variables = protection.variables(listening);
         text.push_str(&format!("clients on this machine need {variables}"));
@@ -150,6 +152,8 @@ fn render_dev(agent: &Agent, protection: &Protection) -> String {
         Some(gossip) => format!("  pool  {gossip}\n"),
         None => String::new(),
     };
+    let inboxes = listening.inboxes.map(|it| format!("  inbox {it}\n"));
+    let inboxes = inboxes.unwrap_or_default();
     let (rpc, members) = match listening.serf_rpc {
         Some(rpc) => (format!("  serf  {rpc}\n"), format!("  {client} members\n")),
         None => Default::default(),
@@ -180,6 +184,7 @@ fn render_dev(agent: &Agent, protection: &Protection) -> String {
         "tidings {version}: {role} on node {node}\n\
          \n\
          \x20 HTTP  {url}  (API; open it in a browser to see the timeline)\n\
+         {inboxes}\
          {peers}\
          {pool}\
          {rpc}\

@@ -91,6 +91,10 @@ pub struct AgentArgs {
     #[arg(long)]
     pub kubernetes: bool,
 
+    /// Listen address that serves only deliveries to inboxes, so that the HTTP API need not be exposed
+    #[arg(long, value_name = "ADDR")]
+    pub inbox_listen: Option<String>,
+
     /// Name of this node [default: the hostname]
     #[arg(long, value_name = "NAME")]
     pub node: Option<String>,
@@ -131,6 +135,11 @@ impl AgentArgs {
                 "--join",
                 "peers.join",
                 (!self.join.is_empty()).then(|| self.join.join(" ")),
+            ),
+            (
+                "--inbox-listen",
+                "inboxes.address",
+                self.inbox_listen.clone(),
             ),
             ("--gossip", "serf.bind", self.gossip.clone()),
             ("--serf-rpc", "serf.rpc_addr", self.serf_rpc.clone()),

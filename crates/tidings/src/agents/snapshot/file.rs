@@ -49,7 +49,7 @@ pub fn progress_bar(bytes: Option<u64>) -> ProgressBar {
 pub struct VerifiedSnapshot {
     #[serde(flatten)]
     pub info: SnapshotInfo,
-    /// Whether it has webhooks or applications with secrets.
+    /// Whether it has webhooks, inboxes or applications with secrets.
     #[serde(rename = "Secrets")]
     pub has_secrets: bool,
 }
@@ -214,6 +214,7 @@ impl SecretRemoval {
 /// The commands that remove all secrets from the records.
 fn commands_without_secrets(view: &StateView) -> CommandGroup {
     let mut group = commands_to_remove_secrets(view);
+    tidings_inboxes::remove_inbox_secrets(view, &mut group);
     for (name, _) in view.records(APPLICATION_RECORDS) {
         let removed = group.change_record(RecordChange { name, cas: None }, None);
         debug_assert!(removed.is_ok(), "the name was valid when it was written");

@@ -86,7 +86,7 @@ pub(crate) fn decode_error(error: &axum::Error) -> Option<ApiError> {
 }
 
 /// `None` if the body is compressed in another way, or more than once.
-fn is_gzip(headers: &HeaderMap) -> Option<bool> {
+pub(crate) fn is_gzip(headers: &HeaderMap) -> Option<bool> {
     let values = headers.get_all(header::CONTENT_ENCODING).iter();
     let mut is_gzip = false;
     for coding in values.flat_map(|value| value.to_str().unwrap_or_default().split(',')) {
@@ -100,14 +100,26 @@ fn is_gzip(headers: &HeaderMap) -> Option<bool> {
     Some(is_gzip)
 }
 
-fn unsupported() -> Response {
-    let error = ApiError::new(
+pub(crate) fn unsupported_encoding() -> ApiError {
+    ApiError::new(
         ErrorCode::ContentEncodingUnsupported,
         "the Content-Encoding is not supported: compress the body once with gzip, or not at all",
-    );
+    )
+}
+
+pub(crate) fn invalid_gzip(error: &io::Error) -> ApiError {
+    ApiError::new(
+        ErrorCode::GzipInvalid,
+        format!(
+            "the body is not complete gzip data ({error}): compress it with gzip, or remove the header Content-Encoding"
+        ),
+    )
+}
+
+fn unsupported() -> Response {
     // RFC 9110 §15.5.16
     let accepted = (header::ACCEPT_ENCODING, HeaderValue::from_static("gzip"));
-    ([accepted], error).into_response()
+    ([accepted], unsupported_encoding()).into_response()
 }
 
 struct GzipBody {
@@ -135,12 +147,7 @@ impl GzipBody {
         };
         match decoded {
             Ok(()) => Ok(std::mem::take(decoder.get_mut())),
-            Err(error) => Err(ApiError::new(
-                ErrorCode::GzipInvalid,
-                format!(
-                    "the body is not complete gzip data ({error}): compress it with gzip, or remove the header Content-Encoding"
-                ),
-            )),
+            Err(error) => Err(invalid_gzip(&error)),
         }
     }
 }

@@ -14,12 +14,21 @@ use tokio::time::{Instant, timeout_at};
 use crate::app::App;
 use crate::error::ApiError;
 use crate::metrics::BufferedBytes;
-pub(crate) use gzip::{decode_error, with_decoded_body};
+pub(crate) use gzip::{
+    decode_error, invalid_gzip, is_gzip, unsupported_encoding, with_decoded_body,
+};
 
 /// The complete body of a request. Its bytes count towards `buffered_bytes` until it is dropped.
 pub(crate) struct RequestBody {
     bytes: Bytes,
     _buffered: BufferedBytes,
+}
+
+impl RequestBody {
+    /// The bytes, without a copy.
+    pub(crate) fn bytes(&self) -> Bytes {
+        self.bytes.clone()
+    }
 }
 
 impl Deref for RequestBody {

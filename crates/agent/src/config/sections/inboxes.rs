@@ -1,0 +1,113 @@
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use tidings_settings::{Address, Conflict, File, OrOff, Section, Setting, Switch, Text};
+
+/// `[inboxes]`: how this agent accepts the webhooks of other systems.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct InboxesConfig {
+    /// Whether it accepts them at all.
+    pub enabled: bool,
+    /// Address of a port that serves only inboxes.
+    pub address: Option<SocketAddr>,
+    /// How senders reach this agent. `None`: derived from the request for an inbox.
+    pub url: Option<String>,
+    /// PEM file with the certificate of that port. `None`: no TLS.
+    pub tls_cert: Option<PathBuf>,
+    /// PEM file with its private key. `None`: the file of the certificate contains it.
+    pub tls_key: Option<PathBuf>,
+}
+
+impl Default for InboxesConfig {
+    fn default() -> InboxesConfig {
+        InboxesConfig {
+            enabled: true,
+            address: None,
+            url: None,
+            tls_cert: None,
+            tls_key: None,
+        }
+    }
+}
+
+impl InboxesConfig {
+    /// The first setting that would have no effect, or a wrong one.
+    pub(crate) fn conflict(&self) -> Option<Conflict> {
+        let is_origin = |url: &str| {
+            let parsed = url.parse::<http::Uri>();
+            parsed.is_ok_and(|it| matches!(it.scheme_str(), Some("http" | "https")))
+                && !url.contains(['?', '#'])
+        };
+        let (name, problem) = if self.address.is_some() && !self.enabled {
+            (
+                "inboxes.address",
+                "is set, but inboxes.enabled is false; remove one of them",
+            )
+        } else if self.tls_cert.is_some() && self.address.is_none() {
+            (
+                "inboxes.tls_cert",
+                "is set, but inboxes.address is not; the port of the HTTP API uses http.tls_cert",
+            )
+        } else if self.tls_key.is_some() && self.tls_cert.is_none() {
+            (
+                "inboxes.tls_key",
+                "is set, but inboxes.tls_cert is not; set it to the file with the certificate",
+            )
+        } else if !self.url.as_deref().is_none_or(is_origin) {
+            (
+                "inboxes.url",
+                "is not an address such as https://hooks.example",
+            )
+        } else {
+            return None;
+        };
+        Some(Conflict {
+            settings: vec![name],
+            sentence: format!("{name} {problem}"),
+        })
+    }
+}
+
+type Field<T, F> = tidings_settings::Field<InboxesConfig, T, F>;
+
+pub(super) static SECTION: Section = Section {
+    name: "inboxes",
+    description: "How this agent accepts the webhooks of other systems: see `docs/inboxes.md`.",
+    instances: None,
+    settings: &[
+        Setting::new(
+            "inboxes.enabled",
+            &Field::new(|c| &mut c.enabled, Switch),
+            "Whether this agent accepts deliveries to inboxes. A relay that does stores the keys \
+             of their signatures in its data directory.",
+        ),
+        Setting::new(
+            "inboxes.address",
+            &Field::new(|c| &mut c.address, OrOff(Address)),
+            "IP address and port that serve only deliveries, so that the HTTP API need not be \
+             exposed to senders. Port `0` picks a free port, which `listening.json` shows. The \
+             limits of `[http]` apply to this port separately. The HTTP API accepts deliveries in \
+             any case.",
+        )
+        .flag("--inbox-listen"),
+        Setting::new(
+            "inboxes.url",
+            &Field::new(|c| &mut c.url, OrOff(Text)),
+            "How senders reach the inboxes, such as `https://hooks.example` behind a load \
+             balancer. `tidings inbox` prints addresses that begin with it. `\"off\"` uses the \
+             host that the command has connected to.",
+        ),
+        Setting::new(
+            "inboxes.tls_cert",
+            &Field::new(|c| &mut c.tls_cert, OrOff(File)),
+            "PEM file with the certificate of `inboxes.address`, followed by any intermediate \
+             certificates. `\"off\"` uses no TLS. The agent reads the file again when it changes.",
+        ),
+        Setting::new(
+            "inboxes.tls_key",
+            &Field::new(|c| &mut c.tls_key, OrOff(File)),
+            "PEM file with the private key of `inboxes.tls_cert`. `\"off\"`: the file of the \
+             certificate contains it.",
+        ),
+    ],
+};

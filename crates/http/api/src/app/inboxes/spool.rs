@@ -1,0 +1,238 @@
+//! Keeps authentic deliveries on the agent's disk until a leader has stored them.
+//!
+//! A line of the spool is a delivery, not its events: whether an alert is new depends on the state when it is stored.
+//! Storing a delivery twice has no further effect, so the spool's sequence numbers are not used.
+
+use std::collections::{HashMap, VecDeque};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use tidings_api_types::ErrorCode;
+use tidings_api_types::inboxes::{DeliveryAccepted, RelayedResult};
+use tidings_error_chain::error_chain;
+use tidings_spool::{
+    Answer, AnswerStream, ConnectionClosed, Outbox, SequenceStart, ServerConnector,
+    ServerReachability, ServersUnavailable, SpoolConfig, SpoolError, SubmitError, TransactionSink,
+};
+use tidings_timeline::Outcome;
+use tokio::sync::{OnceCell, mpsc};
+
+use super::relay::RelayInboxes;
+use super::store::Store;
+use crate::error::ApiError;
+
+/// Deliveries that are stored together, and their size. The last one may exceed it.
+const BATCH_MAX: usize = 256;
+const BATCH_BYTES: usize = 1 << 20;
+
+/// Where deliveries are mapped and stored.
+#[derive(Clone)]
+pub(crate) enum Destination {
+    /// This agent is a server.
+    Store(Arc<Store>),
+    /// This agent is a relay.
+    Servers(Arc<RelayInboxes>),
+}
+
+/// The spool of deliveries. It is created when the agent first knows an inbox.
+pub(super) struct DeliverySpool {
+    config: SpoolConfig,
+    connector: Connector,
+    outbox: OnceCell<Outbox>,
+}
+
+/// The results of deliveries whose senders still wait, by their IDs.
+type Waiting = Mutex<HashMap<String, Option<DeliveryAccepted>>>;
+
+#[derive(Clone)]
+struct Connector {
+    destination: Destination,
+    waiting: Arc<Waiting>,
+}
+
+struct Lines(mpsc::Sender<Bytes>);
+
+struct Answers {
+    connector: Connector,
+    lines: mpsc::Receiver<Bytes>,
+    /// The forwarder drops the future of [`next`](AnswerStream::next) at any time, so the batch is kept here.
+    batch: Vec<Bytes>,
+    answers: VecDeque<Answer>,
+}
+
+/// Removes a sender from [`Waiting`] when its request ends.
+struct Wait<'a>(&'a Waiting, &'a str);
+
+fn lock(waiting: &Waiting) -> MutexGuard<'_, HashMap<String, Option<DeliveryAccepted>>> {
+    waiting.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Drop for Wait<'_> {
+    fn drop(&mut self) {
+        lock(self.0).remove(self.1);
+    }
+}
+
+impl DeliverySpool {
+    /// `answer_within` is how long a sender waits for the destination before the spool acknowledges its delivery.
+    pub(super) fn new(
+        directory: PathBuf,
+        bytes_max: u64,
+        answer_within: Duration,
+        destination: Destination,
+    ) -> DeliverySpool {
+        DeliverySpool {
+            config: SpoolConfig {
+                bytes_max,
+                answer_within,
+                ..SpoolConfig::new(directory)
+            },
+            connector: Connector {
+                destination,
+                waiting: Arc::default(),
+            },
+            outbox: OnceCell::new(),
+        }
+    }
+
+    /// The spool, if it is open.
+    pub(super) fn outbox(&self) -> Option<&Outbox> {
+        self.outbox.get()
+    }
+
+    /// Opens the spool unless it is open, and starts to send its deliveries.
+    pub(super) async fn open(&self) -> Result<&Outbox, SpoolError> {
+        let start = || {
+            let (config, connector) = (self.config.clone(), self.connector.clone());
+            Outbox::start(
+                config,
+                connector,
+                ServerReachability::default(),
+                Arc::default(),
+            )
+        };
+        self.outbox.get_or_try_init(start).await
+    }
+
+    /// Returns the result of a delivery, or `None` if it is on this agent's disk only.
+    ///
+    /// # Errors
+    /// The spool or the destination cannot store it.
+    pub(super) async fn submit(
+        &self,
+        id: &str,
+        line: Bytes,
+    ) -> Result<Option<DeliveryAccepted>, ApiError> {
+        let unwritten = |reason: String| {
+            let message =
+                format!("this agent cannot store the delivery ({reason}): send it again later");
+            ApiError::unavailable(ErrorCode::SpoolFailed, message)
+        };
+        let outbox = self
+            .open()
+            .await
+            .map_err(|it| unwritten(error_chain(&it)))?;
+        let waiting = &*self.connector.waiting;
+        lock(waiting).insert(id.to_owned(), None);
+        let _wait = Wait(waiting, id);
+        let answers = outbox.submit(vec![line]).map_err(|error| match error {
+            SubmitError::Failed { reason } => unwritten(reason),
+            full => ApiError::overloaded(format!("{full}: send the delivery again later")),
+        })?;
+        match answers.await.map_err(|it| unwritten(it.reason))?.pop() {
+            Some(Answer::Rejected { code, message }) => Err(ApiError::new(code.into(), message)),
+            _ => Ok(lock(waiting).remove(id).flatten()),
+        }
+    }
+}
+
+impl Connector {
+    async fn store(&self, lines: &[Bytes]) -> Result<VecDeque<Answer>, ApiError> {
+        let results = match &self.destination {
+            Destination::Servers(relay) => relay.send(lines).await?,
+            Destination::Store(store) => {
+                // A line that this version cannot read names no inbox, and is set aside.
+                let parse = |line: &Bytes| serde_json::from_slice(line).unwrap_or_default();
+                let accepted = lines.iter().map(parse).collect();
+                let results = store.store_accepted(accepted, |_| true).await?;
+                results.into_iter().map(relayed_result).collect()
+            }
+        };
+        let mut waiting = lock(&self.waiting);
+        let answer = |result: RelayedResult| match (result.accepted, result.error) {
+            (Some(accepted), _) => {
+                if let Some(slot) = waiting.get_mut(&accepted.id) {
+                    *slot = Some(accepted);
+                }
+                Some(Answer::Outcome(Outcome::Done))
+            }
+            (None, error) => error.map(|error| Answer::Rejected {
+                code: error.code.to_string(),
+                message: error.message,
+            }),
+        };
+        let answers: Option<VecDeque<Answer>> = results.into_iter().map(answer).collect();
+        (answers.filter(|answers| answers.len() == lines.len()))
+            .ok_or_else(|| ApiError::internal("a server did not send a result for each delivery"))
+    }
+}
+
+/// The result of a delivery, as a server sends it to a relay.
+pub(crate) fn relayed_result(result: Result<DeliveryAccepted, ApiError>) -> RelayedResult {
+    RelayedResult {
+        error: result.as_ref().err().map(|it| (*it.details).clone()),
+        accepted: result.ok(),
+    }
+}
+
+impl ServerConnector for Connector {
+    type Sink = Lines;
+    type Answers = Answers;
+
+    async fn connect(&self, _: SequenceStart) -> (Lines, Answers) {
+        let (sender, lines) = mpsc::channel(BATCH_MAX);
+        let answers = Answers {
+            connector: self.clone(),
+            lines,
+            batch: Vec::new(),
+            answers: VecDeque::new(),
+        };
+        (Lines(sender), answers)
+    }
+}
+
+impl TransactionSink for Lines {
+    async fn send(&self, line: Bytes) -> Result<(), ConnectionClosed> {
+        self.0.send(line).await.map_err(|_| ConnectionClosed)
+    }
+}
+
+impl AnswerStream for Answers {
+    async fn next(&mut self) -> Option<Result<Answer, ServersUnavailable>> {
+        if self.answers.is_empty() {
+            if self.batch.is_empty() {
+                self.batch.push(self.lines.recv().await?);
+            }
+            let mut bytes: usize = self.batch.iter().map(Bytes::len).sum();
+            while self.batch.len() < BATCH_MAX
+                && bytes < BATCH_BYTES
+                && let Ok(line) = self.lines.try_recv()
+            {
+                bytes += line.len();
+                self.batch.push(line);
+            }
+            match self.connector.store(&self.batch).await {
+                Ok(answers) => (self.answers, self.batch) = (answers, Vec::new()),
+                Err(error) => {
+                    return Some(Err(ServersUnavailable {
+                        is_transient: error.status.is_server_error(),
+                        reason: format!("deliveries to inboxes: {}", error.details.message),
+                    }));
+                }
+            }
+        }
+        self.answers.pop_front().map(Ok)
+    }
+}

@@ -1,0 +1,224 @@
+//! `POST /v1/inbox/{name}`: authenticates a sender, and accepts its delivery.
+
+use std::io::Read as _;
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use flate2::bufread::MultiGzDecoder;
+use http::{HeaderValue, StatusCode, header};
+use tidings_api_types::ErrorCode;
+use tidings_api_types::inboxes::{DeliveryAccepted, DeliveryResult, INBOX_BODY_BYTES_MAX};
+use tidings_inboxes::{Delivery, Refusal};
+use tokio::time::sleep;
+use ulid::Ulid;
+
+use crate::app::App;
+use crate::app::inboxes::KnownInbox;
+use crate::app::inboxes::store::{no_inbox, now};
+use crate::error::ApiError;
+use crate::handling::request_body::{
+    RequestBody, invalid_gzip, is_gzip, read_body, unsupported_encoding,
+};
+use crate::metrics::BufferedBytes;
+use crate::protocol::peer_address::PeerAddress;
+use crate::protocol::response::json_text_response;
+
+/// The route of deliveries, and its part before the name.
+pub(crate) const DELIVERY_PATH: &str = "/v1/inbox/{name}";
+pub(super) const DELIVERY_PREFIX: &str = "/v1/inbox/";
+
+/// One request of a sender.
+struct Reception<'a> {
+    app: &'a App,
+    name: &'a str,
+    delivery: Delivery,
+    /// Only an inbox that exists has a list of last deliveries.
+    inbox: Option<KnownInbox>,
+    unread: Body,
+    /// The body as it was received. It counts as buffered until the response.
+    received: Option<RequestBody>,
+    /// Whether the request lacks the secret, even if the agent cannot confirm that it knows all secrets.
+    refusal: Option<Refusal>,
+}
+
+/// `POST` and `PUT /v1/inbox/{name}`. The router has neither authorized the request nor decompressed its body.
+pub(crate) async fn receive(State(app): State<Arc<App>>, request: Request) -> Response {
+    let (parts, unread) = request.into_parts();
+    let peer = parts.extensions.get::<PeerAddress>().copied();
+    let mut reception = Reception {
+        app: &app,
+        // Names have no characters that are percent-encoded.
+        name: (parts.uri.path().strip_prefix(DELIVERY_PREFIX)).unwrap_or_default(),
+        delivery: Delivery {
+            id: Ulid::generate(),
+            time: now(),
+            node: app.config.node_name.clone(),
+            address: peer.map(|peer| peer.0),
+            headers: parts.headers,
+            body: Bytes::new(),
+        },
+        inbox: None,
+        unread,
+        received: None,
+        refusal: None,
+    };
+    match reception.accept().await {
+        Ok(accepted) => accepted_response(&accepted),
+        Err(error) => Box::pin(reception.refuse(error, peer)).await,
+    }
+}
+
+fn accepted_response(accepted: &DeliveryAccepted) -> Response {
+    let mut json = serde_json::to_vec(accepted).expect("the response is plain data");
+    json.push(b'\n');
+    let mut response = json_text_response(json);
+    if accepted.result == DeliveryResult::Spooled {
+        *response.status_mut() = StatusCode::ACCEPTED;
+    }
+    response
+}
+
+impl Reception<'_> {
+    async fn accept(&mut self) -> Result<DeliveryAccepted, ApiError> {
+        let app = self.app;
+        if !app.inboxes.is_enabled() {
+            let message =
+                "this agent accepts no deliveries: use another one, or set inboxes.enabled";
+            return Err(ApiError::new(ErrorCode::NoInbox, message));
+        }
+        if !self.authenticate().await? {
+            // The inbox or its secret may be newer than what this agent knows.
+            Box::pin(app.inboxes.catch_up()).await?;
+            if !Box::pin(self.authenticate()).await? {
+                return Err(self.refusal.map_or_else(
+                    || no_inbox(self.name),
+                    |refusal| ApiError::new(ErrorCode::SenderUnauthorized, refusal.to_string()),
+                ));
+            }
+        }
+        self.read().await?;
+        let _buffered = match is_gzip(&self.delivery.headers) {
+            None => return Err(unsupported_encoding()),
+            Some(true) => Some(Box::pin(self.decompress()).await?),
+            Some(false) => None,
+        };
+        let inbox = self.inbox.as_ref().ok_or_else(|| no_inbox(self.name))?;
+        inbox.verifier.remove_secrets(&mut self.delivery.headers);
+        app.inboxes.accept(inbox, &self.delivery).await
+    }
+
+    /// Returns whether the inbox exists and the request is its sender's. Reads the body only for a signature.
+    async fn authenticate(&mut self) -> Result<bool, ApiError> {
+        let found = self.app.inboxes.find(self.name).await;
+        let verifier = found.as_ref().map(|it| Arc::clone(&it.verifier));
+        let previous = std::mem::replace(&mut self.inbox, found);
+        let Some(verifier) = verifier else {
+            self.refusal = None;
+            return Ok(false);
+        };
+        if previous.is_some_and(|it| Arc::ptr_eq(&it.verifier, &verifier)) {
+            return Ok(false);
+        }
+        let time = self.delivery.time;
+        self.refusal = match verifier.check_headers(&self.delivery.headers, time) {
+            Ok(true) => None,
+            Err(refusal) => Some(refusal),
+            Ok(false) => {
+                self.read().await?;
+                let (headers, body) = (
+                    std::mem::take(&mut self.delivery.headers),
+                    self.delivery.body.clone(),
+                );
+                let verifying = self.app.inboxes.run_by_size(body.len(), move || {
+                    (verifier.verify(&headers, &body, time), headers)
+                });
+                let verified;
+                (verified, self.delivery.headers) = verifying.await?;
+                verified.err()
+            }
+        };
+        Ok(self.refusal.is_none())
+    }
+
+    async fn read(&mut self) -> Result<(), ApiError> {
+        if self.received.is_none() {
+            let body = std::mem::take(&mut self.unread);
+            let body = read_body(self.app, body, INBOX_BODY_BYTES_MAX).await;
+            let body = body.map_err(|error| match error.details.code {
+                ErrorCode::TransactionTooLarge => too_large("has"),
+                _ => error,
+            })?;
+            self.delivery.body = body.bytes();
+            self.received = Some(body);
+        }
+        Ok(())
+    }
+
+    /// Replaces the body. It counts as buffered until the result is dropped.
+    async fn decompress(&mut self) -> Result<BufferedBytes, ApiError> {
+        let compressed = self.delivery.body.clone();
+        let decompressing = self.app.inboxes.work.run(move || {
+            let mut body = Vec::new();
+            let mut limited =
+                MultiGzDecoder::new(&*compressed).take(INBOX_BODY_BYTES_MAX as u64 + 1);
+            limited.read_to_end(&mut body).map(|_| body)
+        });
+        let body = decompressing.await.map_err(|_| ApiError::stopping())?;
+        let body = body.map_err(|error| invalid_gzip(&error))?;
+        if body.len() > INBOX_BODY_BYTES_MAX {
+            return Err(too_large("decompresses to"));
+        }
+        let mut buffered = BufferedBytes::new(&self.app.metrics);
+        if !buffered.try_set(body.len(), self.app.config.publish.buffered_bytes) {
+            return Err(ApiError::bodies_overloaded());
+        }
+        self.delivery.headers.remove(header::CONTENT_ENCODING);
+        self.delivery.body = body.into();
+        Ok(buffered)
+    }
+
+    /// Counts and lists the request. Delays the response if the request may be a guess.
+    async fn refuse(self, mut error: ApiError, peer: Option<PeerAddress>) -> Response {
+        let (app, refusal) = (self.app, self.refusal);
+        let is_guess = refusal.is_some() || self.inbox.is_none();
+        let mut wants_basic = false;
+        if let Some(KnownInbox { verifier, .. }) = &self.inbox {
+            let reason = refusal.map_or_else(|| error.details.message.clone(), |it| it.to_string());
+            let report = self.delivery.report(DeliveryResult::Refused, &reason);
+            app.inboxes
+                .last
+                .record(&verifier.name, &verifier.id, Some(report), |counts| {
+                    counts.add(DeliveryResult::Refused);
+                    counts.wrong_secrets += u64::from(refusal.is_some());
+                });
+            wants_basic = verifier.accepts_basic();
+        }
+        // The body must not count as buffered during the delay.
+        drop(self);
+        // The first request of some clients only asks for the challenge.
+        let is_challenged = wants_basic && refusal == Some(Refusal::Missing);
+        if let Some(peer) = peer.filter(|_| is_guess && !is_challenged) {
+            sleep(app.wrong_tokens.record(peer)).await;
+        }
+        // Senders know 503 as the status after which they try again.
+        if error.status == StatusCode::INSUFFICIENT_STORAGE {
+            error.status = StatusCode::SERVICE_UNAVAILABLE;
+        }
+        let mut response = error.into_response();
+        if wants_basic && response.status() == StatusCode::UNAUTHORIZED {
+            let challenge = HeaderValue::from_static("Basic realm=\"tidings\"");
+            (response.headers_mut()).insert(header::WWW_AUTHENTICATE, challenge);
+        }
+        response
+    }
+}
+
+fn too_large(verb: &str) -> ApiError {
+    let limit = INBOX_BODY_BYTES_MAX >> 20;
+    let message =
+        format!("the body {verb} more than {limit} MiB: let the sender send less at once");
+    ApiError::new(ErrorCode::DeliveryTooLarge, message)
+}
