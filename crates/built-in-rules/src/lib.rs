@@ -1,4 +1,4 @@
-//! Lists the built-in rules for sentence, severity, subject and node. `docs/severity.md` describes their language.
+//! Lists the built-in rules for sentences, severities, states and relations. `docs/severity.md` describes their language.
 //!
 //! Each source keeps its rules in `summary_rules.json` in its own folder. The files here are symbolic links to those,
 //! so that `cargo vendor` copies them with this crate.

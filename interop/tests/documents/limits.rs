@@ -117,6 +117,9 @@ relays edge/relay QUESTION_EXTRA may take {},
 relays edge/spool REJECTED_BYTES_MAX at {}, the relay stops
 relays core/timeline PUBLISHER_EXPIRY_DAYS after more than {} days
 severity core/event RULE_BYTES_MAX a type can have {},
+links core/event ADDRESS_BYTES_MAX address can have {}.
+http-api core/history EARLIER_EVENTS_MAX of which {} may be before
+severity core/event RELATIONS_MAX belongs to, up to {};
 severity core/event NAMES_MAX {} names in their paths
 severity core/event TEXT_CHARS_MAX cut after {} characters
 severity core/event ITEMS_MAX after {} items";

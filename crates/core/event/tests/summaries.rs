@@ -7,8 +7,8 @@ use std::sync::Arc;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 use tidings_event::{
-    Description, Event, Expression, Filter, FrameView, Limits, NamespaceSet, NewEvent, Rule, Rules,
-    Selected, Severity, Stamp, Summary, Timestamp, TopicSet,
+    Description, Event, Expression, Filter, FrameView, Limits, LinkTemplate, NamespaceSet,
+    NewEvent, Phase, Rule, Rules, Selected, Severity, Stamp, Summary, Timestamp, TopicSet,
 };
 
 /// The line of a frame with these events.
@@ -380,6 +380,22 @@ fn invalid_and_costly_rules_are_rejected_with_place_and_remedy() {
         ),
         (condition("exit>0"), "/title/if: a condition has the form"),
         (
+            json!({ "phase": "over" }),
+            "/phase: \"over\" is not a phase",
+        ),
+        (
+            json!({ "change": "often" }),
+            "/change: \"often\" is neither yes nor no",
+        ),
+        (
+            json!({ "relations": [{ "topic": "Job" }] }),
+            "/relations/0: a relation needs a key",
+        ),
+        (
+            json!({ "links": { "name": "a", "url": "javascript:${key}" } }),
+            "/links/url: the address must begin with http",
+        ),
+        (
             json!({ "title": nested }),
             "first is nested more than 4 times",
         ),
@@ -444,6 +460,194 @@ fn events_with_summaries_are_otherwise_unchanged_and_can_be_published_again() {
     assert_eq!(frame, serde_json::from_slice::<Value>(&line).unwrap());
 }
 
+#[test]
+fn changes_are_told_apart_from_routine_updates() {
+    let job = |name, job| event(name, json!({ "Job": job }));
+    let of_gluster = |name| {
+        let mut event = event(name, Value::Null);
+        event["Source"] = json!("gluster");
+        event
+    };
+    let changes = [
+        job("Job/JobRegistered", json!({})),
+        // An automatic revert.
+        job(
+            "Job/DeploymentStatusUpdate",
+            json!({ "JobModifyIndex": 9, "ModifyIndex": 9 }),
+        ),
+        event("Node/NodeDrain", json!({ "Node": {} })),
+        event(
+            "ScalingEvent/ScalingEventRegistered",
+            json!({ "ScalingEvent": { "Count": 0 } }),
+        ),
+        event("Member/MemberJoined", json!({})),
+        event("Config/EntryPut", json!({})),
+        of_gluster("Volume/VOLUME_SET"),
+    ];
+    let updates = [
+        job("Job/JobRegistered", json!({ "ParentID": "periodic" })),
+        job(
+            "Job/DeploymentStatusUpdate",
+            json!({ "JobModifyIndex": 7, "ModifyIndex": 9 }),
+        ),
+        job("Job/EvaluationUpdated", json!({})),
+        event("Evaluation/JobRegistered", json!({ "Evaluation": {} })),
+        event("Node/AllocationUpdated", json!({ "Node": {} })),
+        event(
+            "ScalingEvent/ScalingEventRegistered",
+            json!({ "ScalingEvent": { "Count": null } }),
+        ),
+        of_gluster("Volume/VOLUME_ADD_BRICK_FAILED"),
+        of_gluster("Client/CLIENT_CONNECT"),
+    ];
+    for (events, expected) in [(&changes[..], true), (&updates, false)] {
+        for event in events {
+            assert_eq!(
+                describe(Rules::built_in(), event.clone()).is_change,
+                expected,
+                "{event}"
+            );
+        }
+    }
+}
+
+#[test]
+fn registered_rule_gives_state_relations_output_and_links() {
+    let rules = registered(&json!({
+        "state": "{status}",
+        "phase": { "if": "@Type=Begun,Done", "text": "ended" },
+        "instance": "{db}",
+        "relations": [
+            { "each": "owners", "topic": "Kube{kind}", "key": "{name}", "about": true },
+            { "key": "{db}" },
+            { "key": "{missing}" },
+            { "topic": "{@Topic}", "key": "{@Key}" },
+        ],
+        "output": ["log", "missing"],
+        "links": [{ "name": "Run of {db}", "url": "${Payload.url|url}" }, { "name": "Script", "url": "${Payload.script|url}" }],
+    }));
+    let payload = json!({ "status": "ok", "db": "orders", "owners": [{ "kind": "Job", "name": "dump" }], "log": ["a", "b"],
+        "url": "https://ci.example/1?a=b c", "script": "javascript://a/%0Aalert(1)" });
+    let mut event = event("Backup/Done", payload);
+    event["Namespace"] = json!("shop");
+    let line = line_of(&[event]);
+    let event = FrameView::parse(&line).unwrap().events()[0];
+    let status = rules.status(&event).unwrap();
+    assert_eq!(
+        (&*status.state, status.phase, &*status.instance),
+        ("ok", Phase::Ended, "orders")
+    );
+    let relations = rules.relations(&event).into_iter();
+    let relations: Vec<_> = relations
+        .map(|it| format!("{}/{}/{} {}", it.topic, it.namespace, it.key, it.is_about))
+        .collect();
+    assert_eq!(relations, ["KubeJob/shop/dump true", "/*/orders false"]);
+    assert_eq!(
+        json!(rules.describe(&event).output),
+        json!([{ "Name": "log", "Text": "a\nb" }])
+    );
+    assert_eq!(
+        json!(rules.links(&event)),
+        json!([["Run of orders", "https://ci.example/1?a=b%20c"]])
+    );
+}
+
+/// The address of a link for an event whose payload has this `value`.
+fn address(template: &str, value: &str) -> Option<String> {
+    let line = line_of(&[event("T/A", json!({ "value": value }))]);
+    let event = FrameView::parse(&line).unwrap().events()[0];
+    Rules::built_in().address(&template.parse().unwrap(), &event)
+}
+
+#[test]
+fn links_have_fields_and_times_of_the_event() {
+    for (template, value, expected) in [
+        (
+            "/${topic}/${Payload.value}?n=${node}",
+            "a/b?c#d",
+            Some("/T/a%2Fb%3Fc%23d?n=sender"),
+        ),
+        (
+            "/?t=${time+90m}&u=${time+1s|ms}",
+            "",
+            Some("/?t=1970-01-01T01%3A30%3A00.000Z&u=1000"),
+        ),
+        (
+            "/?t=${time-15m}",
+            "",
+            Some("/?t=1969-12-31T23%3A45%3A00.000Z"),
+        ),
+        (
+            "/#(q:'${Payload.value|rison}')",
+            "it's!",
+            Some("/#(q:'it%21%27s%21%21')"),
+        ),
+        ("/${Payload.value}/x", "..", None),
+        ("/${Payload.value}", "", None),
+    ] {
+        let expected = expected.map(|it| format!("https://a.example{it}"));
+        assert_eq!(
+            address(&format!("https://a.example{template}"), value),
+            expected
+        );
+    }
+    for template in [
+        "ftp://a/",
+        "https://${node}/",
+        "https://a.example${key}",
+        "${key}",
+        "https://a/${key",
+        "https://a/${keys}",
+        "https://a/${key|ms}",
+        "https://a/${key|url}",
+    ] {
+        assert!(template.parse::<LinkTemplate>().is_err(), "{template}");
+    }
+}
+
+#[test]
+fn documented_links_keep_a_key_inside_its_string() {
+    let mut event = event(
+        "Allocation/A",
+        json!({ "Allocation": { "JobID": "web" }, "Job": { "Namespace": "shop" } }),
+    );
+    event["Key"] = json!("a\"'&b");
+    let line = line_of(&[event]);
+    let event = FrameView::parse(&line).unwrap().events()[0];
+    let templates = include_str!("../../../../docs/links.md")
+        .lines()
+        .filter_map(|it| it.strip_prefix("url = "));
+    let addresses = templates.map(|it| {
+        Rules::built_in()
+            .address(&it.trim_matches(['\'', '"']).parse().unwrap(), &event)
+            .unwrap()
+    });
+    let addresses: Vec<_> = addresses.collect();
+    let last_parameter = |address: &str, name| {
+        let value = address
+            .rsplit('&')
+            .next()
+            .unwrap()
+            .strip_prefix(name)
+            .unwrap();
+        percent_encoding::percent_decode_str(value)
+            .decode_utf8()
+            .unwrap()
+            .into_owned()
+    };
+    let panes: Value = serde_json::from_str(&last_parameter(&addresses[0], "panes=")).unwrap();
+    assert_eq!(
+        panes["a"]["queries"][0]["expr"],
+        r#"{job_name="web"} | alloc_id="a\"'&b""#
+    );
+    assert_eq!(panes["a"]["range"]["to"], "300000");
+    assert_eq!(
+        last_parameter(&addresses[1], "_a="),
+        r#"(query:(language:kuery,query:'nomad.alloc_id:"a\"!'&b"'))"#
+    );
+    assert!(addresses[3].ends_with("/ui/jobs/a%22%27%26b@shop"));
+}
+
 /// Payloads with few names and words, so that paths often lead to a value.
 fn payload() -> impl Strategy<Value = Value> {
     let name = "a|b|Severity|severity|a\"";
@@ -486,6 +690,16 @@ fn holds(payload: &Value, path: &str) -> bool {
 }
 
 proptest! {
+    #[test]
+    fn value_stays_one_string_in_a_query_in_json_in_an_address(value in r#"[a"\\&#%+ {}\nü]{1,8}"#) {
+        let address = address(r#"https://a.example/?p={"expr":"id=\"${Payload.value|json|json}\""}"#, &value).unwrap();
+        let parameter = address.strip_prefix("https://a.example/?p=").unwrap();
+        prop_assert!(!parameter.contains(['&', '#', '+', ' ', '"']));
+        let pane: Value = serde_json::from_slice(&percent_encoding::percent_decode_str(parameter).collect::<Vec<_>>()).unwrap();
+        let literal = pane["expr"].as_str().unwrap().strip_prefix("id=").unwrap();
+        prop_assert_eq!(serde_json::from_str::<String>(literal).unwrap(), value);
+    }
+
     #[test]
     fn rules_read_the_same_in_text_as_in_the_decoded_payload(
         payload in payload(),

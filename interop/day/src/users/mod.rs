@@ -3,6 +3,7 @@
 mod connection;
 mod counts;
 mod diffs;
+mod explanations;
 mod history;
 mod nomad;
 mod rates;
@@ -34,7 +35,7 @@ struct Action {
     run: fn(&Visit<'_>, Random) -> Result<usize>,
 }
 
-const ACTIONS: [Action; 13] = [
+const ACTIONS: [Action; 16] = [
     Action {
         name: "stream",
         weight: 8,
@@ -64,6 +65,21 @@ const ACTIONS: [Action; 13] = [
         name: "diff",
         weight: 1,
         run: diffs::job,
+    },
+    Action {
+        name: "facets",
+        weight: 1,
+        run: explanations::facets,
+    },
+    Action {
+        name: "object",
+        weight: 1,
+        run: explanations::object,
+    },
+    Action {
+        name: "changes before a failure",
+        weight: 1,
+        run: explanations::changes,
     },
     Action {
         name: "rates",

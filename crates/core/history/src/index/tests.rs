@@ -11,13 +11,15 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 use tempfile::TempDir;
+use tidings_access::Grants;
 use tidings_event::{EventView, FrameView, Index, Obstacle, Rule, Rules, Timestamp};
+use tidings_timeline::{Settings, StateMachine};
 
 use self::examples::{Team, event_json, filter_of, frames, grouping, question};
 use self::memory_history::MemoryHistory;
 use super::maintenance::Maintenance;
 use super::{IndexConfig, Indexes, verify_indexes};
-use crate::{CELLS_MAX, Grouping, Limit, Order, Past, Question};
+use crate::{CELLS_MAX, Explainer, Grouping, Limit, ObjectQuestion, Order, Past, Question};
 
 /// The number of events by their values and the beginning of their step.
 type Cells = BTreeMap<(String, Option<Timestamp>), u64>;
@@ -262,6 +264,55 @@ fn questions_read_only_the_frames_that_can_match() {
     let (cells, _) = indexed.counted(&search(""), &by(&["namespace", "node"]), Duration::MAX);
     assert_eq!(cells.into_values().collect::<Vec<_>>(), [1_000, 1_000]);
     assert_eq!(indexed.history.take_read_frames(), 0);
+}
+
+#[test]
+fn explanation_reads_only_related_events_and_equals_a_plain_scan() {
+    let history = MemoryHistory::default();
+    for number in 0..2_000 {
+        let (job, status) = (number % 100, ["running", "failed"][number / 1_000]);
+        // Without filter keys: only the rules know the job.
+        history.push(&[match number {
+            0..100 => event_json("Job", "a", &format!("j{job}"), r#"{"Job":{"Version":1}}"#)
+                .replace(r#""T""#, r#""JobRegistered""#),
+            _ => {
+                let payload =
+                    format!(r#"{{"Allocation":{{"JobID":"j{job}","ClientStatus":"{status}"}}}}"#);
+                event_json("Allocation", "a", &format!("k{}", number % 500), &payload)
+            }
+        }]);
+    }
+    history.seal();
+    let indexed = Indexed::new(history, 100);
+    let explain = |past| {
+        let explainer = Explainer {
+            past,
+            view: &StateMachine::new(Settings::default()).view(),
+            rules: Rules::built_in(),
+            grants: &Arc::new(Grants::unlimited()),
+            limit: &Limit::none(),
+        };
+        let question = ObjectQuestion {
+            topic: "Job".to_owned(),
+            namespace: "a".to_owned(),
+            key: "j7".to_owned(),
+            times: Timestamp::MIN..Timestamp::MAX,
+            lanes_max: 100,
+        };
+        let failure = explainer.find_event(Index(1_908), None).unwrap().unwrap();
+        let changes = explainer
+            .changes_before(&failure, Duration::ZERO, 1)
+            .unwrap();
+        serde_json::json!([explainer.object(&question).unwrap(), changes])
+    };
+    indexed.history.take_read_frames();
+    let answers = explain(&indexed.past);
+    let read = indexed.history.take_read_frames();
+    assert!(read < 150, "{read}");
+    assert_eq!(answers[0]["Lanes"].as_array().unwrap().len(), 6);
+    assert_eq!(answers[1]["Changes"][0]["Via"], "j7");
+    let plain = Past::new(Arc::clone(&indexed.history) as _);
+    assert_eq!(answers, explain(&plain));
 }
 
 #[test]

@@ -8,6 +8,7 @@ mod catalog;
 mod counters;
 mod described_api;
 mod digests;
+mod explain;
 mod gluster_rest;
 mod gluster_settings;
 mod gluster_stream;
