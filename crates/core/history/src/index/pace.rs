@@ -13,6 +13,9 @@ const SAMPLE_TIME: Duration = Duration::from_millis(100);
 const ACTIVE_FRAMES_PER_SECOND: f64 = 200.0;
 /// With active publishers, the server counts as busy if its other threads use this much of a core.
 const BUSY_CORES: f64 = 0.3;
+/// The server counts as busy for this long after the last such measurement. A slow sync can stall all publishers for a
+/// moment, and working without pauses during each stall would multiply the indexer's share.
+const BUSY_TIME_MIN: Duration = Duration::from_secs(1);
 /// While the server is busy, the indexer pauses this many times as long as it works.
 const PAUSE_FACTOR: u32 = 60;
 
@@ -26,7 +29,7 @@ pub(super) struct Pace {
     stop: Receiver<()>,
     sample: Sample,
     has_publishers: bool,
-    is_busy: bool,
+    busy_until: Instant,
     /// The thread's CPU time up to which it has paused.
     paid: Duration,
 }
@@ -44,7 +47,7 @@ impl Pace {
             stop,
             sample: Sample::take(history),
             has_publishers: false,
-            is_busy: false,
+            busy_until: Instant::now(),
             paid: cpu_time(ClockId::ThreadCPUTime),
         }
     }
@@ -59,7 +62,7 @@ impl Pace {
         let mut owed = used.saturating_sub(self.paid) * PAUSE_FACTOR;
         self.paid = used;
         self.wait(Duration::ZERO, history)?;
-        while self.is_busy && !owed.is_zero() {
+        while Instant::now() < self.busy_until && !owed.is_zero() {
             self.wait(owed.min(SAMPLE_TIME), history)?;
             owed = owed.saturating_sub(SAMPLE_TIME);
         }
@@ -85,7 +88,9 @@ impl Pace {
                 .as_secs_f64()
                 / seconds;
             self.has_publishers = frames as f64 / seconds >= ACTIVE_FRAMES_PER_SECOND;
-            self.is_busy = self.has_publishers && cores >= BUSY_CORES;
+            if self.has_publishers && cores >= BUSY_CORES {
+                self.busy_until = self.sample.time + BUSY_TIME_MIN;
+            }
         }
         Ok(())
     }
