@@ -180,11 +180,8 @@ impl Relay {
         let path = request.target.split('?').next().unwrap_or_default();
         let is_slow_change = path.starts_with("/v1/servers/")
             || (path.starts_with("/v1/webhooks/") && path.ends_with("/test") && !is_read);
-        let is_question = matches!(
-            path,
-            "/v1/history" | "/v1/history/count" | "/v1/history/diff"
-        ) || (request.target.split(['?', '&']))
-            .any(|pair| pair.starts_with("at="));
+        let is_question = (is_read && path.starts_with("/v1/history"))
+            || (request.target.split(['?', '&'])).any(|pair| pair.starts_with("at="));
         let request = PassedRequest {
             method: request.method,
             target: request.target,

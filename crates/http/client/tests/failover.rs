@@ -370,16 +370,25 @@ async fn servers_of_earlier_versions_are_discovered_too() {
 
 #[tokio::test]
 async fn forwarded_history_request_waits_for_a_busy_server_but_not_for_a_silent_one() {
+    let long = Duration::from_secs(300);
+    tokio::join!(
+        forward_to_busy_and_silent_servers("/v1/history/rates", Duration::ZERO),
+        forward_to_busy_and_silent_servers("/v1/history/count", long),
+        forward_to_busy_and_silent_servers("/v1/state/Job?at=7", long),
+    );
+}
+
+async fn forward_to_busy_and_silent_servers(target: &str, extra: Duration) {
     let config = || ClientConfig {
         request_timeout: Duration::from_secs(2),
         ..ClientConfig::default()
     };
     let request = tidings_client::PassedRequest {
         method: Method::GET,
-        target: "/v1/history/rates".to_owned(),
+        target: target.to_owned(),
         headers: HeaderMap::new(),
         body: Bytes::new(),
-        extra: Duration::ZERO,
+        extra,
     };
     let ok = || json("200 OK", "", "{}");
     let late = || {

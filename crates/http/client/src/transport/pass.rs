@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 use crate::error::{ClientError, TransportCause};
 use crate::transport::client::{Client, RESPONSE_BYTES_MAX, ServerClient};
 
-/// How long a server that answers health checks may take for a request about the history. Such a request can read
+/// How long a server that answers health checks may at least take for a request about the past. Such a request can read
 /// hundreds of megabytes, or wait for others that do. Another server would have to do the same work again.
 const HISTORY_WAIT_MAX: Duration = Duration::from_secs(120);
 
@@ -125,12 +125,16 @@ async fn forward_to(
         .body(request.body.clone())
         .send();
     let give_up = async {
-        if !request.target.starts_with("/v1/history") {
+        let mut parameters = request.target.split(['?', '&']);
+        if !request.target.starts_with("/v1/history") && !parameters.any(|it| it.starts_with("at="))
+        {
             sleep(limit).await;
             return limit;
         }
-        let silent = timeout(HISTORY_WAIT_MAX, until_silent(server, limit)).await;
-        silent.map_or(HISTORY_WAIT_MAX, |()| limit)
+        let (wait_max, silence_max) =
+            (limit.max(HISTORY_WAIT_MAX), server.config().request_timeout);
+        let silent = timeout(wait_max, until_silent(server, silence_max)).await;
+        silent.map_or(wait_max, |()| silence_max)
     };
     let response = tokio::select! {
         response = sent => response.map_err(|error| server.transport_error(limit, error))?,
