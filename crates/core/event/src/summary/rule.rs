@@ -10,7 +10,7 @@ use super::facts::Facts;
 use super::field_path::FieldPath;
 use super::json_value::{FieldCache, JsonValue};
 use super::object_status::{ObjectStatus, Phase};
-use super::part::{Content, Part};
+use super::part::Part;
 use super::relation::{Relation, RelationRule};
 use super::rule_error::RuleError;
 use super::rule_parser::{RuleParser, fields_of, list_of, text_of};

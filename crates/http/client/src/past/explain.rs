@@ -73,7 +73,7 @@ impl Client {
             .await;
         answer.map_err(|error| match error.error_code() {
             Some(ErrorCode::NoSuchPath) => ClientError::Unsupported {
-                address: self.address().to_owned(),
+                address: self.address(),
                 feature: "explaining events and objects",
             },
             _ => error,
