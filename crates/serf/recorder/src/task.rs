@@ -279,6 +279,7 @@ impl Proposer for Running {
         if proposals.is_empty() {
             return None;
         }
+        #[allow(clippy::disallowed_methods)] // The task, unlike the recorder, reads the clock.
         let wall = Timestamp::from(SystemTime::now());
         task.stamper.set_time(wall);
         let mut group = CommandGroup::new();
@@ -326,7 +327,6 @@ fn subscribe(replica: &Replica) -> Subscription {
     broker.subscribe(filter, next)
 }
 
-#[allow(clippy::disallowed_methods)] // The task, unlike the recorder, reads the clock.
 fn earlier(time: Timestamp, by: Duration) -> Timestamp {
     let by = i64::try_from(by.as_micros()).unwrap_or(i64::MAX);
     Timestamp::from_unix_micros(time.as_unix_micros().saturating_sub(by))
