@@ -51,8 +51,17 @@ export function FieldChanges({ changes, more = 0, isBrief = false }: Props): JSX
 /** A change in a few words: `MemoryMB 512 → 128`. */
 export function describeChange({ Path, Change, Old, New }: FieldChange): string {
   const [, name] = splitPath(Path);
-  const brief = (value: unknown) => shortenIds(inlineText(name, value, BRIEF_CHARACTERS));
+  const shared = typeof Old === "string" && typeof New === "string" ? sharedPathLength(Old, New) : 0;
+  const brief = (value: unknown) =>
+    shortenIds(inlineText(name, shared > 0 ? `…${(value as string).slice(shared)}` : value, BRIEF_CHARACTERS));
   return `${truncate(name, 60)} ${Change === "changed" ? `${brief(Old)} → ${brief(New)}` : Change}`;
+}
+
+/** Length of the common beginning of two texts, up to its last slash or colon, such as the registry of two images. */
+function sharedPathLength(one: string, other: string): number {
+  let length = 0;
+  for (let at = 0; at < one.length && one[at] === other[at]; at++) if (one[at] === "/" || one[at] === ":") length = at;
+  return length;
 }
 
 /** Splits `Job.Meta.commit` into `Job.Meta.` and `commit`. A name in brackets can contain dots. */
@@ -82,6 +91,7 @@ function Values({ change, name, isBrief }: { change: FieldChange; name: string; 
   if (needsLines(Old) || needsLines(New)) return <Lines change={change} linesAtFirst={isBrief ? BRIEF_LINES : LINES} />;
 
   let [old, next] = [Old, New].map((value) => inlineText(name, value, INLINE_CHARACTERS)) as [string, string];
+  if (isBrief && shortenIds(old) !== shortenIds(next)) [old, next] = [shortenIds(old), shortenIds(next)];
   // Such as 8080 and "8080", or two durations that are rounded.
   if (old === next)
     [old, next] = [Old, New].map((value) => escapeInvisible(JSON.stringify(value) ?? "")) as [string, string];

@@ -69,13 +69,24 @@ function Age({ time }: { time: string }): JSX.Element | null {
   return millis >= 0 ? <span class="age"> · {formatDuration(millis)} ago</span> : null;
 }
 
+/** A sentence with its title, which is the part before the details, in bold. */
+function Sentence({ text }: { text: string }): JSX.Element {
+  const [title = ""] = text.split(" · ");
+  return (
+    <p class="sentence">
+      <b>{title}</b>
+      {text.slice(title.length)}
+    </p>
+  );
+}
+
 function Content(props: Props & { event: TimelineEvent; frame: Frame }): JSX.Element {
   const { api, event, frame, expression, navigate, onOpen, onFilter, onSurrounding } = props;
   const addFilter = (condition: string) => onFilter({ expression: addCondition(expression, condition) });
   const others = frame.Events.filter((other) => other !== event);
   return (
     <>
-      {event.Summary?.Sentence && <p class="sentence">{describe(event, 2000)}</p>}
+      {event.Summary?.Sentence && <Sentence text={describe(event, 2000)} />}
       <Explanation api={api} event={event} navigate={navigate} onOpen={onOpen} />
       <Group title="Fields">
         <Fields event={event} onFilter={onFilter} onCondition={addFilter} />

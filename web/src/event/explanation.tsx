@@ -76,7 +76,7 @@ export function Explanation({ api, event, navigate, onOpen }: Props): JSX.Elemen
         )}
         {problem !== "" && <p class="bad">Cannot load the objects, links and last lines of this event: {problem}</p>}
       </div>
-      {outputs.length > 0 && <LastLines events={outputs} />}
+      {outputs.length > 0 && <LastLines events={outputs} opened={event} />}
       {event.Summary?.Change && <OwnChanges api={api} event={event} navigate={navigate} />}
       <ChangesBefore api={api} event={event} isOpenAtFirst={isFailure} navigate={navigate} onOpen={onOpen} />
     </>

@@ -1,7 +1,7 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 
-import type { TimelineEvent } from "../api/event";
+import { headline, type TimelineEvent } from "../api/event";
 import { CopyButton } from "../controls/copy";
 import { truncate } from "../text/escape";
 import { formatMoment } from "../text/moment";
@@ -12,7 +12,7 @@ import { Group } from "./group";
 const LINES = 6;
 
 /** What a task printed before it failed. There is an event for each failed run, the nearest one first. */
-export function LastLines({ events }: { events: TimelineEvent[] }): JSX.Element {
+export function LastLines({ events, opened }: { events: TimelineEvent[]; opened: TimelineEvent }): JSX.Element {
   const [chosenId, choose] = useState("");
   const [hasAll, setAll] = useState(false);
   const event = events.find(({ Id }) => Id === chosenId) ?? events[0]!;
@@ -31,9 +31,9 @@ export function LastLines({ events }: { events: TimelineEvent[] }): JSX.Element 
       )}
       {events.length > 1 && (
         <select aria-label="Failed run" value={event.Id} onChange={({ currentTarget }) => choose(currentTarget.value)}>
-          {events.map(({ Id, Time, Summary }) => (
+          {events.map(({ Id, Time }) => (
             <option key={Id} value={Id}>
-              {formatMoment(Time, new Date())} {truncate(Summary?.Sentence ?? "", 80)}
+              {formatMoment(Time, new Date())}
             </option>
           ))}
         </select>
@@ -43,6 +43,11 @@ export function LastLines({ events }: { events: TimelineEvent[] }): JSX.Element 
   );
   return (
     <Group title="Last lines" tools={tools}>
+      {event !== opened && (
+        <p class="output-origin faint" title={headline(event)}>
+          {headline(event)}
+        </p>
+      )}
       {streams.length === 0 && <p class="hint">The task printed nothing.</p>}
       {streams.map(({ name, lines }) => (
         <figure key={name} class="output">

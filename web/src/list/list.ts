@@ -268,8 +268,11 @@ export class EventList {
       End: Number.POSITIVE_INFINITY,
     };
     const by = steps[key];
-    if (by !== undefined) this.move(by);
-    else if (!this.active) return false;
+    if (by !== undefined) {
+      // If a button kept the focus, Enter would press it instead of opening the selected event.
+      this.element.focus({ preventScroll: true });
+      this.move(by);
+    } else if (!this.active) return false;
     else if (key === "Enter") this.onOpen(this.active.row);
     else if (key === "ArrowRight" || key === "ArrowLeft") this.unfoldActive(this.active.number, key === "ArrowRight");
     else return false;

@@ -8,7 +8,7 @@ import { Link } from "./link";
 import { HOME, type Navigate, type ObjectSelection, type Route } from "./route";
 
 /** The time before and after an event that the view of its object shows. */
-const [BEFORE_MS, AFTER_MS] = [15 * 60_000, 15 * 60_000];
+const [BEFORE_MS, AFTER_MS] = [10 * 60_000, 5 * 60_000];
 
 /** The view of an object. */
 export function objectRoute(object: Omit<ObjectRef, "Name">, selection: Partial<ObjectSelection> = {}): Route {

@@ -17,9 +17,11 @@ interface Props {
   navigate: Navigate;
 }
 
-function placeOf(scale: TimeScale, sinceMs: number, untilMs: number): { left: string; width: string } {
+function placeOf(scale: TimeScale, sinceMs: number, untilMs: number): Record<string, string> & { left: string } {
   const left = percentOf(scale, sinceMs);
-  return { left: `${left}%`, width: `${percentOf(scale, untilMs) - left}%` };
+  const width = percentOf(scale, untilMs) - left;
+  // The edge marks a beginning.
+  return { left: `${left}%`, width: `${width}%`, borderLeftWidth: sinceMs < scale.fromMs ? "0" : "" };
 }
 
 /** The states of one object. Each opens the event with which it began. */
@@ -95,7 +97,7 @@ export function VersionLane({
   return (
     <li class="lane">
       <span class="lane-name">
-        <span>Versions</span>
+        <span>Changes</span>
       </span>
       <span class="track">
         {spans

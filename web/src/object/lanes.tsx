@@ -47,6 +47,8 @@ export function Lanes({ history, compared, route, navigate, onSelect }: Props): 
   const changeTimes = changes.map(({ Time }) => Date.parse(Time)).filter((ms) => isWithin(scale, ms));
   const atMs = millisOf(route.object.at, now);
   const left = (ms: number) => ({ left: `${percentOf(scale, ms)}%` });
+  const isCovered = (ms: number) =>
+    atMs !== undefined && (Math.abs(ms - atMs) * width) / (scale.untilMs - scale.fromMs) < TICK_PX * 0.7;
   const shared = { scale, route, navigate };
   const laneOf = (lane: Lane) => (
     <StateLane
@@ -71,11 +73,13 @@ export function Lanes({ history, compared, route, navigate, onSelect }: Props): 
       <div class="lane-axis" aria-hidden="true">
         <span class="lane-name">{timeZoneName(new Date(scale.untilMs))}</span>
         <div class="track" ref={plot}>
-          {ticks.map(({ ms, label }) => (
-            <span key={ms} class="tick" style={left(ms)}>
-              {label}
-            </span>
-          ))}
+          {ticks
+            .filter(({ ms }) => !isCovered(ms))
+            .map(({ ms, label }) => (
+              <span key={ms} class="tick" style={left(ms)}>
+                {label}
+              </span>
+            ))}
           {atMs !== undefined && isWithin(scale, atMs) && (
             <span class="tick chosen" style={left(atMs)}>
               {formatMoment(new Date(atMs).toISOString(), new Date(atMs))}
@@ -163,7 +167,7 @@ function usePointing(plot: { current: HTMLElement | null }, scale: TimeScale, on
 }
 
 const TONES: [Tone | "change", string][] = [
-  ["change", "version"],
+  ["change", "change"],
   ["busy", "in progress"],
   ["good", "healthy"],
   ["warning", "warning"],

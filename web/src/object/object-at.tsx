@@ -64,12 +64,12 @@ export function ObjectAt({ api, object, route, navigate, onTime }: Props): JSX.E
       {version?.Deleted && <p class="hint">The object was deleted at {formatDateTime(version.Time)}.</p>}
       {event && (
         <>
-          <p class="origin">
+          <div class="origin">
             {event.Summary?.Sentence && <span>{describe(event, 500)} </span>}
             <Link to={{ ...route, event: eventRef(event) }} navigate={navigate} class="link unbroken">
               Event of {formatDateTime(event.Time)}
             </Link>
-          </p>
+          </div>
           <Json value={event.Payload} />
         </>
       )}

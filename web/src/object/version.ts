@@ -3,9 +3,9 @@ import { describeChange } from "../difference/field-changes";
 import { truncate } from "../text/escape";
 import { shortenIds } from "../text/ids";
 
-/** What the server says about a version, or else the type of its event. */
+/** What the server says about a version, without the object's name before the colon, or else the type of its event. */
 export function sentenceOf({ Sentence, Type }: Version): string {
-  return shortenIds(truncate(Sentence || Type, 200));
+  return shortenIds(truncate(Sentence.replace(/^[^·]*?: /, "") || Type, 200));
 }
 
 /** What distinguishes a version from the previous one, on one line. */
