@@ -31,6 +31,14 @@ pub enum Topic {
     Evaluation,
     /// Nomad's jobs.
     Job,
+    /// Kubernetes' Deployments.
+    KubeDeployment,
+    /// Kubernetes' Events.
+    KubeEvent,
+    /// Kubernetes' Pods.
+    KubePod,
+    /// Kubernetes' ReplicaSets.
+    KubeReplicaSet,
     /// Nomad's nodes.
     Node,
     /// Entries of the state.
@@ -49,6 +57,10 @@ pub enum Detail {
     ConnectionRefused,
     /// A node whose status is `down`.
     NodeDown,
+    /// A Pod whose image cannot be pulled, or the failure of its rollout.
+    ImageMissing,
+    /// An Event of Kubernetes with the type `Warning`.
+    WarningEvent,
     /// An alert with [`RARE_WORD`].
     RareWord,
     /// The version of a job.
@@ -111,13 +123,17 @@ impl Team {
 
 impl Topic {
     /// Every topic.
-    pub const ALL: [Topic; 8] = [
+    pub const ALL: [Topic; 12] = [
         Topic::Alert,
         Topic::Allocation,
         Topic::Client,
         Topic::Deployment,
         Topic::Evaluation,
         Topic::Job,
+        Topic::KubeDeployment,
+        Topic::KubeEvent,
+        Topic::KubePod,
+        Topic::KubeReplicaSet,
         Topic::Node,
         Topic::Service,
     ];

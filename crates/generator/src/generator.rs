@@ -1,4 +1,4 @@
-//! Invents the events of a busy cluster, in the shapes and sizes of Nomad's and GlusterFS's.
+//! Invents the events of a busy cluster, in the shapes and sizes of Nomad's, Kubernetes' and GlusterFS's.
 //!
 //! Events belong to stories, such as the rollout of a job or the outage of a node, and many stories are under way at
 //! once. A few jobs have most of the events.
@@ -9,6 +9,7 @@ use std::ops::Range;
 use jiff::Timestamp;
 
 use crate::fact::{Detail, Fact, JOBS, RARE_WORD, Team, Topic, digest, job_name, node_name};
+use crate::kubernetes::{Recorded, Script, Workload};
 use crate::random::Random;
 
 /// The length of a day.
@@ -118,6 +119,7 @@ impl Generator {
             (Team::Platform, _) => self.brick_connection(),
             (_, 0) => self.alert(job, Detail::RareWord),
             (_, draw) if draw % 4 == 0 => self.alert(job, Detail::None),
+            (_, draw) if draw % 10 == 1 => self.kubernetes_rollout(job),
             _ => self.rollout(job),
         }
     }
@@ -239,6 +241,40 @@ impl Generator {
             }
         };
         steps.into_iter().map(update).collect()
+    }
+
+    fn kubernetes_rollout(&mut self, job: u16) -> Vec<Draft> {
+        let (name, node) = (job_name(job), self.random.below(NODES) as u16);
+        let [old, new] = [1, 2].map(|revision| Workload {
+            namespace: self.team.namespace(),
+            name: name.clone(),
+            revision,
+            image: format!("{name}:{:016x}", self.random.bits()),
+            replicas: 1,
+        });
+        let start = i64::from(self.times.start) * 1_000;
+        let mut script = Script::new(start, vec![node_name(node)], self.random.fork());
+        let mut pods = script.install(&old);
+        script.recorded.clear();
+        match self.random.percent(10) {
+            true => script.fail_rollout(&old, &new),
+            false => script.roll_out(&new, &mut pods),
+        }
+        let draft = |Recorded { kind, event, .. }| Draft {
+            topic: (Topic::ALL.into_iter().find(|it| it.name() == event.topic))
+                .expect("a rollout has only these topics"),
+            kind,
+            key: event.key,
+            job: Some(job),
+            node: event.payload.contains("\"NodeName\"").then_some(node),
+            detail: match kind {
+                "ImagePullFailed" | "RolloutFailed" => Detail::ImageMissing,
+                "Failed" => Detail::WarningEvent,
+                _ => Detail::None,
+            },
+            payload: event.payload,
+        };
+        script.recorded.into_iter().map(draft).collect()
     }
 
     fn alert(&mut self, job: u16, detail: Detail) -> Vec<Draft> {

@@ -9,6 +9,7 @@ mod demo;
 mod fact;
 mod generator;
 pub mod incident;
+mod kubernetes;
 mod random;
 
 pub use crate::demo::{Action, Day, Micros, Step, demo_steps};

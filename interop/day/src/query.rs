@@ -208,6 +208,8 @@ impl Condition {
 pub fn severity(fact: &Fact) -> &'static str {
     match (fact.topic, fact.detail) {
         (_, Detail::OutOfMemory | Detail::ConnectionRefused | Detail::NodeDown) => "error",
+        (_, Detail::ImageMissing) => "error",
+        (_, Detail::WarningEvent) => "warning",
         (Topic::Alert, _) => "warning",
         _ => "info",
     }

@@ -73,3 +73,23 @@ fn incident_is_the_only_failed_allocation_of_the_last_two_hours() {
         assert!(lines.ends_with(incident::LAST_LINE), "{lines}");
     }
 }
+
+#[test]
+fn kubernetes_has_rollouts_and_jobs_but_no_failure_near_the_incident() {
+    let steps = day(30_000, 1).filter(|step| step.source == "kubernetes");
+    let steps: Vec<Step> = steps.collect();
+    for kind in [
+        "RolloutStarted",
+        "RolloutCompleted",
+        "Completed",
+        "Scheduled",
+    ] {
+        assert!(steps.iter().any(|step| step.kind == kind), "{kind}");
+    }
+    let is_failure = |step: &&Step| step.kind.ends_with("Failed") || step.kind.ends_with("Killed");
+    let latest = steps.iter().filter(is_failure).map(|step| step.time).max();
+    assert!(
+        latest.is_some_and(|time| time < END - 2 * HOUR),
+        "{latest:?}"
+    );
+}
