@@ -12,6 +12,7 @@ use crate::gluster;
 use crate::gossip;
 use crate::growth;
 use crate::history;
+use crate::kubernetes;
 use crate::report::Output;
 use crate::run_options::RunOptions;
 use crate::system::System;
@@ -96,6 +97,8 @@ pub enum Command {
     Growth(growth::Options),
     /// Compare questions about the history with ClickHouse and DuckDB: keys, payload fields, words, counts
     History(history::Options),
+    /// Measure the follower of Kubernetes against a scripted apiserver: rate, latency, lists and memory
+    Kubernetes(kubernetes::Options),
     /// Run the bare broadcaster
     #[command(hide = true)]
     Bare {

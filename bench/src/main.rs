@@ -24,6 +24,7 @@ mod gluster;
 mod gossip;
 mod growth;
 mod history;
+mod kubernetes;
 mod machine;
 mod measurement;
 mod median;
@@ -93,6 +94,7 @@ fn run() -> Result<ExitCode> {
         Some(Command::Gluster(options)) => gluster::run(options),
         Some(Command::Growth(options)) => growth::run(options),
         Some(Command::History(options)) => history::run(options),
+        Some(Command::Kubernetes(options)) => kubernetes::run(options),
         None => compare(&arguments.options, Deployment::Single, None),
     }
 }
