@@ -501,7 +501,7 @@ fn helm() -> Result<Command> {
     Ok(Command::new(path_from_env("TIDINGS_HELM")?))
 }
 
-/// The server with this number, as Kubernetes starts it.
+/// The server with this number, as Kubernetes starts it. `tests/kubernetes` runs it with `kubernetes.toml` too.
 fn described_pod(objects: &BTreeMap<(String, String), Value>, number: usize) -> Result<Described> {
     let object = |kind: &str| {
         let key = (kind.to_owned(), "test-tidings".to_owned());
@@ -610,11 +610,24 @@ fn chart_creates_only_what_its_values_select() -> Result<()> {
         "Service",
         "Service",
     ];
-    assert_eq!(kinds(&[])?, [&all[..], &["StatefulSet"]].concat());
+    assert_eq!(
+        kinds(&["kubernetes.enabled=false"])?,
+        [&all[..], &["StatefulSet"]].concat()
+    );
+    let (role, account) = (
+        ["ClusterRole", "ClusterRoleBinding"],
+        ["ServiceAccount", "StatefulSet"],
+    );
+    assert_eq!(kinds(&[])?, [&role[..], &all, &account].concat());
+    assert_eq!(
+        kinds(&["kubernetes.createRole=false"])?,
+        [&all[..], &account].concat()
+    );
     assert_eq!(
         kinds(&[
             "serviceMonitor.enabled=true",
             "existingSecret=mine",
+            "kubernetes=null",
             "servers=1"
         ])?,
         [
@@ -627,5 +640,28 @@ fn chart_creates_only_what_its_values_select() -> Result<()> {
     );
     let error = render_chart(&["servers=4"]).unwrap_err().to_string();
     assert!(error.contains("use 1, 3 or 5"), "{error}");
+    Ok(())
+}
+
+#[test]
+fn role_of_the_chart_covers_only_the_chosen_kinds() -> Result<()> {
+    let objects = render_chart(&[
+        "kubernetes.namespaces={shop}",
+        "kubernetes.kinds={pods,events,certificates.cert-manager.io}",
+    ])?;
+    assert!(objects.keys().all(|(kind, _)| !kind.starts_with("Cluster")));
+    let mut objects = objects.values();
+    let role = objects.find(|it| it["kind"] == "Role").context("no role")?;
+    assert_eq!(role["metadata"]["namespace"], "shop");
+    let verbs = ["list", "watch"];
+    let rules = json!([
+        { "apiGroups": [""], "resources": ["events", "pods"], "verbs": verbs },
+        { "apiGroups": ["cert-manager.io"], "resources": ["certificates"], "verbs": verbs },
+    ]);
+    assert_eq!(role["rules"], rules);
+    for kind in ["Certificate", "ingresses", "*"] {
+        let error = render_chart(&[&format!("kubernetes.kinds={{{kind}}}")]).unwrap_err();
+        assert!(error.to_string().contains("api-resources"), "{error}");
+    }
     Ok(())
 }

@@ -25,6 +25,17 @@ tls:
   # Key of the authority's certificate in that secret. Empty for an authority that the system trusts.
   caKey: ca.crt
 
+# Follow the cluster in which tidings runs. Further settings, such as label_selector, go under [kubernetes] in `config`.
+kubernetes:
+  enabled: true
+  # If empty, a ClusterRole covers all namespaces. Otherwise each of these gets a Role, which cannot cover Nodes and other
+  # kinds without a namespace.
+  namespaces: []
+  # `defaults`, and names as `kubectl api-resources -o name` prints them, such as certificates.cert-manager.io.
+  kinds: [defaults]
+  # Whether the chart creates the role and its binding. The service account has the name of the StatefulSet.
+  createRole: true
+
 storage:
   size: 20Gi               # retention.bytes, the log, and two snapshots of the state
   className: ""            # the cluster's default

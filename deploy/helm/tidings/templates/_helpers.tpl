@@ -52,3 +52,45 @@ tcpSocket: { port: http }
 httpGet: { path: /v1/health/live, port: http, scheme: {{ include "tidings.scheme" . | upper }} }
 {{- end }}
 {{- end }}
+
+{{- /* The settings that must agree with the role. Empty if the cluster is not followed. */}}
+{{- define "tidings.kubernetesConfig" -}}
+{{- if (.Values.kubernetes).enabled -}}
+[kubernetes]
+enabled = true
+namespaces = {{ .Values.kubernetes.namespaces | default list | toStrings | toJson }}
+kinds = {{ .Values.kubernetes.kinds | default (list "defaults") | toJson }}
+{{- end }}
+{{- end }}
+
+{{- /* The rules of the role: to list and watch the followed kinds. */}}
+{{- define "tidings.rules" -}}
+{{- $values := .Values.kubernetes }}
+{{- $kinds := $values.kinds | default (list "defaults") }}
+{{- if has "defaults" $kinds }}
+{{- $kinds = concat (without $kinds "defaults") (splitList " " "events pods deployments.apps replicasets.apps statefulsets.apps daemonsets.apps jobs.batch cronjobs.batch") }}
+{{- if not $values.namespaces }}{{ $kinds = concat $kinds (list "nodes" "namespaces") }}{{ end }}
+{{- end }}
+{{- $core := "configmaps endpoints events limitranges namespaces nodes persistentvolumeclaims persistentvolumes pods podtemplates replicationcontrollers resourcequotas secrets serviceaccounts services" }}
+{{- $groups := dict }}
+{{- range $kind := uniq $kinds }}
+{{- if not (or (has $kind (splitList " " $core)) (regexMatch `^[a-z0-9-]+(\.[a-z0-9-]+)+$` $kind)) }}
+{{- fail (printf "kubernetes.kinds has %q; a role needs the name that `kubectl api-resources -o name` prints, such as ingresses.networking.k8s.io" $kind) }}
+{{- end }}
+{{- $parts := splitList "." $kind }}
+{{- $group := join "." (rest $parts) }}
+{{- $_ := set $groups $group (append (get $groups $group | default list) (first $parts)) }}
+{{- end }}
+{{- range $group, $resources := $groups }}
+- apiGroups: [{{ quote $group }}]
+  resources: {{ sortAlpha $resources | toJson }}
+  verbs: [list, watch]
+{{- end }}
+{{- if not $values.namespaces }}
+# Its UID reveals that the cluster was recreated.
+- apiGroups: [""]
+  resources: [namespaces]
+  resourceNames: [kube-system]
+  verbs: [get]
+{{- end }}
+{{- end }}

@@ -4,5 +4,9 @@ metadata:
   name: {{ include "tidings.name" . }}
   labels: {{- include "tidings.labels" . | nindent 4 }}
 data:
+  {{- with include "tidings.kubernetesConfig" . }}
+  kubernetes.toml: |
+    {{- . | nindent 4 }}
+  {{- end }}
   tidings.toml: |
     {{- .Values.config | nindent 4 }}

@@ -24,10 +24,15 @@ spec:
         {{- include "tidings.labels" . | nindent 8 }}
         {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
       annotations:
-        checksum/config: {{ .Values.config | sha256sum }}
+        checksum/config: {{ print .Values.config (include "tidings.kubernetesConfig" .) | sha256sum }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
+      {{- if (.Values.kubernetes).enabled }}
+      serviceAccountName: {{ $name }}
+      automountServiceAccountToken: true
+      {{- else }}
       automountServiceAccountToken: false
+      {{- end }}
       # Kubernetes would add variables such as TIDINGS_PORT, about which the agent warns.
       enableServiceLinks: false
       # More than http.shutdown_grace and the time for a last snapshot.
