@@ -43,6 +43,10 @@ const DUCKDB: &str = "duckdb==2.0.1";
 const NOMAD: &str = "nomad=1.11.3";
 const OLDEST_NOMAD: &str = "nomad=1.3.14";
 
+/// The newest and the oldest Kubernetes of conda-forge, and the etcd for both.
+const KUBERNETES: [(&str, &str); 2] = [("kubernetes", "1.34.3"), ("oldest-kubernetes", "1.17.2")];
+const ETCD: &str = "etcd=3.4.16";
+
 /// The conda-forge package of Traefik, which reads Nomad's event stream.
 const TRAEFIK: &str = "traefik=3.7.1";
 
@@ -125,6 +129,17 @@ impl Tools {
             ),
             install_traefik(workspace),
         );
+        for (name, version) in KUBERNETES {
+            let packages =
+                format!("kubernetes-server={version} kubernetes-client={version} {ETCD}");
+            tools.add(
+                name,
+                &format!(
+                    "micromamba create --prefix target/interop/{name} --channel conda-forge {packages}"
+                ),
+                install_kubernetes(workspace, name, version, &packages),
+            );
+        }
         // Its own environment, because it needs an older pydantic than the other clients.
         let requirements = "interop/nomad-tools/requirements.txt";
         let nomad_tools = python_environment(workspace, "interop/nomad-tools", requirements);
@@ -392,6 +407,24 @@ fn install_nomad(workspace: &Workspace, folder: &str, package: &str) -> Result<P
     Ok(program)
 }
 
+/// The folder with the programs of a control plane and `kubectl`, from conda-forge, once for each version.
+fn install_kubernetes(
+    workspace: &Workspace,
+    name: &str,
+    version: &str,
+    packages: &str,
+) -> Result<PathBuf> {
+    let folder = workspace.target(&format!("interop/{name}"));
+    // Some builds of the programs do not know their version.
+    let records = folder.join("conda-meta").read_dir().into_iter().flatten();
+    let wanted = format!("kubernetes-server-{version}-");
+    let mut names = records.flatten().map(|record| record.file_name());
+    if !names.any(|name| name.to_string_lossy().starts_with(&wanted)) {
+        install_from_conda(&folder, packages)?;
+    }
+    Ok(folder.join("bin"))
+}
+
 /// Traefik from conda-forge. One on the `PATH` may be too old to watch Nomad.
 fn install_traefik(workspace: &Workspace) -> Result<PathBuf> {
     let folder = workspace.target("interop/traefik");
@@ -415,7 +448,7 @@ fn find_deployment_tool(workspace: &Workspace, program: &str, package: &str) -> 
     Ok(installed)
 }
 
-/// Installs a package of conda-forge into a folder of its own.
+/// Installs a package of conda-forge into a folder of its own. Spaces separate several packages.
 fn install_from_conda(folder: &Path, package: &str) -> Result<()> {
     println!("installing {package} into {}", folder.display());
     // An installation over the remains of an interrupted one would fail.
@@ -425,7 +458,8 @@ fn install_from_conda(folder: &Path, package: &str) -> Result<()> {
     run(Command::new("micromamba")
         .args(["create", "--yes", "--quiet", "--prefix"])
         .arg(folder)
-        .args(["--channel", "conda-forge", package]))
+        .args(["--channel", "conda-forge"])
+        .args(package.split(' ')))
     .with_context(|| format!("micromamba cannot install {package}"))
 }
 

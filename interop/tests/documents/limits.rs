@@ -103,6 +103,7 @@ logs nomad/logs STATUS_AGE_MS_MAX saved its status for {};
 logs nomad/logs FAILURE_MS_MAX has failed for {};
 logs nomad/logs HELD_AFTER_DELETION until {} after their deletion
 logs-reference nomad/logs DELETED_BYTES_DEFAULT `max_deleted_bytes` | {} |
+kubernetes kubernetes/client PLUGIN_TIMEOUT for at most {},
 logs-reference nomad/logs LOKI_LINE_BYTES_MAX default: {} for Loki
 nomad nomad NAMESPACE_STREAMS_MAX at most {} are streamed
 nomad nomad UNCHUNKED_IDLE_TIMEOUT otherwise after {}.

@@ -1,0 +1,83 @@
+//! Rollouts by the real controllers.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Result, ensure};
+use serde_json::Value;
+
+use crate::followed::{DEPLOYMENTS, FollowedCluster, deployment};
+use crate::kubelet::NODE;
+
+fn image_of(event: &Value) -> &Value {
+    &event["Payload"]["Object"]["spec"]["template"]["spec"]["containers"][0]["image"]
+}
+
+pub fn rollout_is_one_subscription_and_names_the_image(
+    cluster: &mut FollowedCluster,
+) -> Result<()> {
+    let timeline = cluster.timeline();
+    for image in ["web:1", "web:2"] {
+        cluster.plane.apply(&deployment("web", image, 2))?;
+        timeline.await_event("KubeDeployment:web", |event| {
+            event["Type"] == "RolloutCompleted" && image_of(event) == image
+        })?;
+    }
+    let page = timeline
+        .get("/v1/history?namespace=shop&topic=KubeDeployment:web&search=type:RolloutStarted")?;
+    let frames = page["Frames"].as_array().map_or(&[][..], Vec::as_slice);
+    ensure!(frames.len() == 1, "{page}");
+    let diff = format!(
+        "/v1/history/diff?namespace=shop&topic=KubeDeployment:web&to={}",
+        frames[0]["Index"]
+    );
+    let diff = timeline.get(&diff)?["Changes"].to_string();
+    ensure!(
+        ["image", "web:1", "web:2"]
+            .iter()
+            .all(|it| diff.contains(it)),
+        "{diff}"
+    );
+
+    timeline.await_type("KubePod:deployment/web", "Deleted")?;
+    // The scheduler's Event is about a Pod, and names no owner.
+    timeline.await_type("KubeEvent:deployment/web", "Scheduled")?;
+    timeline.await_type("KubeEvent:deployment/web", "ScalingReplicaSet")?;
+    timeline.await_type(&format!("KubePod:node/{NODE}"), "Updated")?;
+    let events = timeline.events("topic=*:deployment/web")?;
+    let topics: BTreeSet<_> = events
+        .iter()
+        .filter_map(|it| it["Topic"].as_str())
+        .collect();
+    let expected = ["KubeDeployment", "KubeEvent", "KubePod", "KubeReplicaSet"];
+    ensure!(topics == expected.into(), "{topics:?}");
+    let pods = timeline.types("KubePod:deployment/web")?;
+    ensure!(
+        pods.iter().filter(|it| *it == "Created").count() == 4,
+        "{pods:?}"
+    );
+    let errors = timeline.events("topic=*:deployment/web&severity=error")?;
+    ensure!(errors.is_empty(), "{errors:?}");
+    Ok(())
+}
+
+pub fn failed_rollout_and_its_causes_are_errors(cluster: &mut FollowedCluster) -> Result<()> {
+    let timeline = cluster.timeline();
+    for (image, cause) in [
+        ("missing", "ImagePullFailed"),
+        ("hungry", "ContainerOOMKilled"),
+    ] {
+        let mut failing = deployment(image, image, 1);
+        failing["spec"]["progressDeadlineSeconds"] = 1.into();
+        cluster.plane.api.create(DEPLOYMENTS, failing)?;
+        timeline.await_type(&format!("KubePod:deployment/{image}"), cause)?;
+        timeline.await_type(&format!("KubeDeployment:{image}"), "RolloutFailed")?;
+        let errors = timeline.events(&format!("topic=*:deployment/{image}&severity=error"))?;
+        for kind in [cause, "RolloutFailed"] {
+            ensure!(
+                errors.iter().any(|it| it["Type"] == kind),
+                "{kind}: {errors:?}"
+            );
+        }
+    }
+    Ok(())
+}
