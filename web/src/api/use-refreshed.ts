@@ -1,4 +1,4 @@
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import { messageOf } from "./api";
 import type { Polled } from "./polling";
@@ -24,7 +24,8 @@ export function useRefreshed<T>(load: (signal: AbortSignal) => Promise<T>, versi
   const [state, setState] = useState<Polled<T> & { load: unknown }>({ body: undefined, problem: "", load });
   const currentVersion = useRef(version);
   currentVersion.current = version;
-  useEffect(() => {
+  // An ordinary effect would send the request only after the browser has drawn the view without it.
+  useLayoutEffect(() => {
     const abort = new AbortController();
     let timer = 0;
     let pauseMax = FIRST_PAUSE_MS_MAX;

@@ -1,5 +1,5 @@
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 
 import { useAnswer } from "../api/answer";
 import type { Api } from "../api/api";
@@ -54,8 +54,13 @@ export function ChangesBefore({ isOpenAtFirst, ...props }: Props & { isOpenAtFir
   const [window, setWindow] = useState("30m");
   const parameters = { index: `${event.Index}`, id: event.Id, window };
   const { body, problem, isLoading } = useAnswer<Changes>(api, "/v1/history/changes", isOpen ? parameters : undefined);
+  const content = useRef<HTMLDivElement>(null);
+  const open = () => {
+    setOpen(true);
+    content.current?.focus();
+  };
   useKeys((key) => {
-    if (key === "c") setOpen(true);
+    if (key === "c") open();
     return key === "c";
   });
 
@@ -68,7 +73,7 @@ export function ChangesBefore({ isOpenAtFirst, ...props }: Props & { isOpenAtFir
       ))}
     </select>
   ) : (
-    <button type="button" title="Key: c" onClick={() => setOpen(true)}>
+    <button type="button" title="Key: c" onClick={open}>
       Show changes
     </button>
   );
@@ -76,7 +81,7 @@ export function ChangesBefore({ isOpenAtFirst, ...props }: Props & { isOpenAtFir
   const relations = [...new Set(changes.map(({ Relation }) => Relation))];
   return (
     <Group title={TITLE} tools={tools}>
-      <div class="changes" aria-busy={isLoading}>
+      <div ref={content} tabIndex={-1} class="changes" aria-busy={isLoading}>
         {problem !== "" && <p class="bad">{problem}</p>}
         {isLoading && !body && <p class="hint">Looking for changes…</p>}
         {relations.map((relation) => (

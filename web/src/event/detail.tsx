@@ -1,4 +1,5 @@
-import type { JSX } from "preact";
+import type { JSX, RefObject } from "preact";
+import { useLayoutEffect, useRef } from "preact/hooks";
 
 import type { Api } from "../api/api";
 import { curlOfEvent } from "../api/curl";
@@ -43,8 +44,9 @@ export function Detail(props: Props): JSX.Element {
   const events = typeof frame === "object" ? frame.Events : [];
   const event = events.find((event) => eventRef(event) === reference) ?? events[0];
   const severity = event?.Summary?.Severity ?? "info";
+  const panel = useFocus();
   return (
-    <section class={`detail ${severity}`} aria-label={`Event ${index}`}>
+    <section ref={panel} tabIndex={-1} class={`detail ${severity}`} aria-label={`Event ${index}`}>
       <header>
         {severity !== "info" && <Sign severity={severity} />}
         <h2>{event ? truncate(event.Type, 200) : `Event ${index}`}</h2>
@@ -62,6 +64,20 @@ export function Detail(props: Props): JSX.Element {
       {event && <Content {...props} event={event} frame={frame as Frame} />}
     </section>
   );
+}
+
+/** Moves the focus from a link or button to the panel that it has opened, and back when that closes. The list keeps the
+ * focus, so that the user can go on to the next event. */
+function useFocus(): RefObject<HTMLElement | null> {
+  const panel = useRef<HTMLElement>(null);
+  useLayoutEffect(() => {
+    const [opener, element] = [document.activeElement as HTMLElement | null, panel.current!];
+    if (opener?.matches("a, button")) element.focus();
+    return () => {
+      if (element.contains(document.activeElement)) opener?.focus();
+    };
+  }, []);
+  return panel;
 }
 
 function Age({ time }: { time: string }): JSX.Element | null {

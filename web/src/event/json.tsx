@@ -95,13 +95,29 @@ function Value({ value, path, tree }: NodeProps): JSX.Element {
   }
   if (path.length === 0) return <Items items={items} path={path} tree={tree} />;
   return (
-    <details open={tree.isUnfolded || (path.length < DEPTH_OPEN && items.length <= ITEMS)}>
+    <Branch key={`${tree.isUnfolded}`} value={value} items={items} path={path} tree={tree}>
+      {name}
+    </Branch>
+  );
+}
+
+/** A list or object after its name. Its items are rendered only while it is unfolded, since a job has thousands. */
+function Branch({
+  value,
+  items,
+  path,
+  tree,
+  children,
+}: NodeProps & { items: Item[]; children: ComponentChildren }): JSX.Element {
+  const [isOpen, setOpen] = useState(tree.isUnfolded || (path.length < DEPTH_OPEN && items.length <= ITEMS));
+  return (
+    <details open={isOpen} onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>
       <summary>
-        {name}
+        {children}
         {Array.isArray(value) ? `[${items.length}]` : `{${items.length}}`}
-        <span class="preview"> {summarize(value, PREVIEW_CHARACTERS)}</span>
+        {!isOpen && <span class="preview"> {summarize(value, PREVIEW_CHARACTERS)}</span>}
       </summary>
-      <Items items={items} path={path} tree={tree} />
+      {isOpen && <Items items={items} path={path} tree={tree} />}
     </details>
   );
 }

@@ -1,5 +1,6 @@
 import type { JSX } from "preact";
 
+import type { Severity } from "../api/event";
 import type { Lane, StateSpan, Version } from "../api/object";
 import { Sign } from "../controls/sign";
 import { Link } from "../navigation/link";
@@ -11,8 +12,16 @@ import { formatElapsed } from "../text/nanoseconds";
 import { percentOf, type TimeScale } from "./time-scale";
 import { comparisonOf, describeVersion } from "./version";
 
+/** The last characters of a name are never cut off, since they tell the instances of one workload apart. */
+const NAME_END = 6;
+
+/** The room that a sign and a text need in a span. */
+const [SIGN_PX, TEXT_PX] = [22, 44];
+
 interface Props {
   scale: TimeScale;
+  /** Of the scale, in pixels. */
+  width: number;
   route: Route;
   navigate: Navigate;
 }
@@ -28,10 +37,12 @@ function placeOf(scale: TimeScale, sinceMs: number, untilMs: number): Record<str
 export function StateLane({
   lane,
   isOnlyOwn,
+  hasNode,
   scale,
+  width,
   route,
   navigate,
-}: Props & { lane: Lane; isOnlyOwn: boolean }): JSX.Element {
+}: Props & { lane: Lane; isOnlyOwn: boolean; hasNode: boolean }): JSX.Element {
   const { from, until, at } = route.object;
   const name = nameOfObject(lane);
   return (
@@ -40,30 +51,34 @@ export function StateLane({
         {lane.Relation === "self" ? (
           <span>{isOnlyOwn ? "State" : name}</span>
         ) : (
-          <Link to={objectRoute(lane, { from, until, at })} navigate={navigate}>
-            {name}
+          <Link to={objectRoute(lane, { from, until, at })} navigate={navigate} aria-label={name}>
+            <span>{name.slice(0, -NAME_END)}</span>
+            {name.slice(-NAME_END)}
           </Link>
         )}
-        {lane.Node !== lane.Name && <span class="faint">{truncate(lane.Node, 64)}</span>}
+        {hasNode && <span class="faint">{truncate(lane.Node, 64)}</span>}
       </span>
       <span class="track">
         {lane.Spans.map((span) => {
           const reference = `${span.Index}.${span.Id}`;
           const isFinal = span.Until === span.Since;
           const place = placeOf(scale, Date.parse(span.Since), span.Until ? Date.parse(span.Until) : Date.now());
+          const room = (Number.parseFloat(place.width!) * width) / 100;
+          // A failure has its sign however short it is.
+          const hasSign = span.Tone === "error" || (span.Tone === "warning" && (isFinal || room >= SIGN_PX));
           return (
             <Link
               key={reference}
               to={{ ...route, event: reference }}
               navigate={navigate}
-              class={`${isFinal ? "final" : "span"} ${span.Tone}`}
+              class={`${isFinal ? "final" : "span"} ${span.Tone}${room < SIGN_PX ? " narrow" : ""}`}
               style={isFinal ? { left: place.left } : place}
               title={describeSpan(span)}
               aria-label={`${name}: ${describeSpan(span)}`}
               aria-current={route.event === reference ? "true" : undefined}
             >
-              {(span.Tone === "error" || span.Tone === "warning") && <Sign severity={span.Tone} />}
-              {!isFinal && <span>{truncate(span.State, 60)}</span>}
+              {hasSign && <Sign severity={span.Tone as Severity} />}
+              {room >= TEXT_PX && <span>{truncate(span.State, 60)}</span>}
             </Link>
           );
         })}

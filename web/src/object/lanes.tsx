@@ -49,12 +49,13 @@ export function Lanes({ history, compared, route, navigate, onSelect }: Props): 
   const left = (ms: number) => ({ left: `${percentOf(scale, ms)}%` });
   const isCovered = (ms: number) =>
     atMs !== undefined && (Math.abs(ms - atMs) * width) / (scale.untilMs - scale.fromMs) < TICK_PX * 0.7;
-  const shared = { scale, route, navigate };
+  const shared = { scale, width, route, navigate };
   const laneOf = (lane: Lane) => (
     <StateLane
       key={`${lane.Namespace}/${lane.Key}/${lane.Name}`}
       lane={lane}
       isOnlyOwn={own.length === 1}
+      hasNode={lane.Node !== history.Object.Name}
       {...shared}
     />
   );
@@ -115,12 +116,13 @@ export function Lanes({ history, compared, route, navigate, onSelect }: Props): 
   );
 }
 
-/** The lanes of other objects by topic. Short groups come first, and within a group the lanes with errors, so that a
- * long list of healthy objects hides neither. */
+/** The lanes of other objects by topic. Short groups come first, and within a group the lanes with errors and then
+ * the newest, so that a long list of old objects hides none of them. */
 function groupsOf(lanes: Lane[]): [string, Lane[]][] {
   const others = lanes.filter(({ Relation }) => Relation !== "self");
   const hasError = ({ Spans }: Lane) => Number(Spans.some(({ Tone }) => Tone === "error"));
-  others.sort((one, other) => hasError(other) - hasError(one));
+  const startOf = ({ Spans }: Lane) => Date.parse(Spans[0]!.Since);
+  others.sort((one, other) => hasError(other) - hasError(one) || startOf(other) - startOf(one));
   return [...new Set(others.map(({ Topic }) => Topic))]
     .map((topic): [string, Lane[]] => [topic, others.filter(({ Topic }) => Topic === topic)])
     .sort(([one, ones], [other, others]) => ones.length - others.length || one.localeCompare(other));
