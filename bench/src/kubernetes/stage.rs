@@ -8,6 +8,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use serde_json::Value;
 use tidings_kubernetes_scripted::ScriptedServer;
 use tokio::runtime::{Builder, Runtime};
 
@@ -92,26 +93,26 @@ impl Drop for Stage {
 }
 
 impl RunningAgent {
-    /// Waits until a number in the follower's status has reached `least`. Returns it.
-    pub fn await_status(&self, field: &str, least: usize) -> Result<usize> {
-        let (mut found, mut status) = (0, serde_json::Value::Null);
-        let waited = wait_until(field, LIMIT, || {
+    /// Waits until the sum of these numbers in the follower's status has reached `least`. Returns it.
+    pub fn await_status(&self, fields: &[&str], least: usize) -> Result<usize> {
+        let (mut found, mut status) = (0, Value::Null);
+        let waited = wait_until(&format!("{least} in {fields:?}"), LIMIT, || {
             sleep(POLL);
-            status =
-                agent::get(self.address, "/v1/status").unwrap_or_default()["Kubernetes"][0].clone();
-            found = status[field].as_u64().unwrap_or_default() as usize;
+            status = agent::get(self.address, "/v1/status").unwrap_or_default();
+            let numbers = fields.iter().map(|field| &status["Kubernetes"][0][*field]);
+            found = numbers.filter_map(Value::as_u64).sum::<u64>() as usize;
             found >= least
         });
-        waited.with_context(|| format!("{status}"))?;
+        waited.with_context(|| status["Kubernetes"].to_string())?;
         Ok(found)
     }
 
-    /// Waits until the follower has stored exactly this many changes since the agent's start.
-    pub fn await_recorded(&self, changes: usize) -> Result<()> {
-        let found = self.await_status("Recorded", changes)?;
+    /// Waits until the follower has stored exactly this many changes since the agent's start, from watches and lists.
+    pub fn await_stored(&self, changes: usize) -> Result<()> {
+        let found = self.await_status(&["Recorded", "Reconciled"], changes)?;
         ensure!(
             found == changes,
-            "{found} changes were recorded, not {changes}"
+            "{found} changes were stored, not {changes}"
         );
         Ok(())
     }

@@ -40,19 +40,19 @@ fn first_list(stage: &Stage, pods: usize, size: Size) -> Result<(RunningAgent, f
     (0..pods).for_each(|number| put_pod(&stage.apiserver, number, 0, size));
     let started = Instant::now();
     let agent = stage.start_agent(true)?;
-    agent.await_recorded(sets + pods)?;
+    agent.await_stored(sets + pods)?;
     let seconds = started.elapsed().as_secs_f64();
-    agent.await_status("Watches", WATCHES)?;
+    agent.await_status(&["Watches"], WATCHES)?;
     Ok((agent, seconds))
 }
 
 pub fn rate(stage: &Stage, pods: usize, changes: usize) -> Figures {
     let (agent, _) = first_list(stage, pods, Size::Usual)?;
-    let (listed, started) = (agent.await_status("Recorded", 0)?, Instant::now());
+    let (listed, started) = (agent.await_status(&["Reconciled"], 0)?, Instant::now());
     stage.send(0..changes, |number| {
         put_pod(&stage.apiserver, number % pods, 1 + number, Size::Usual)
     })?;
-    agent.await_recorded(listed + changes)?;
+    agent.await_stored(listed + changes)?;
     Ok(vec![(
         Row::Rate,
         changes as f64 / started.elapsed().as_secs_f64(),
@@ -109,10 +109,10 @@ pub fn list(stage: &Stage, pods: usize, events: usize) -> Figures {
     stage.apiserver.script(|cluster| cluster.compact());
     let agent = stage.start_agent(true)?;
     agent.process.reset_peak()?;
-    agent.await_recorded(1)?;
-    agent.await_status("Watches", WATCHES)?;
+    agent.await_stored(1)?;
+    agent.await_status(&["Watches"], WATCHES)?;
     ensure!(
-        agent.await_status("Reconciled", 0)? == 1,
+        agent.await_status(&["Reconciled"], 0)? == 1,
         "the list was not compared"
     );
     let comparing = agent.process.peak_bytes()?;
@@ -123,7 +123,7 @@ pub fn list(stage: &Stage, pods: usize, events: usize) -> Figures {
         stage.send(first..first + quarter, |number| {
             put_event(&stage.apiserver, number, number % pods)
         })?;
-        agent.await_recorded(1 + first + quarter)?;
+        agent.await_stored(1 + first + quarter)?;
         peaks.push(agent.process.peak_bytes()?);
     }
     let beyond_state = |bytes: u64| bytes as f64 / MB - state;
