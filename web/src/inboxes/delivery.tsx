@@ -27,6 +27,7 @@ export interface Inbox {
   Namespace: string;
   /** Name of its preset. */
   From: string;
+  /** Text of its own mapping. The list of inboxes leaves it out. */
   Mapping: string;
   Authentication: { Scheme: string }[];
   Url: string;
@@ -34,11 +35,6 @@ export interface Inbox {
   Failed: number;
   LastDelivery: InboxDelivery | null;
   Warning?: string;
-}
-
-/** How an inbox turns bodies into events. */
-export function mappingOf({ From, Mapping }: Inbox): string {
-  return From ? truncate(From, 64) : Mapping ? "own mapping" : "body as payload";
 }
 
 /** The result of a delivery. */

@@ -9,7 +9,7 @@ import { HOME, type Navigate } from "../navigation/route";
 import { formatCount } from "../text/count";
 import { truncate } from "../text/escape";
 import { formatDateTime } from "../text/moment";
-import { type Inbox, type InboxDelivery, mappingOf, ResultBadge } from "./delivery";
+import { type Inbox, type InboxDelivery, ResultBadge } from "./delivery";
 
 /** The list of bodies that could not be mapped is long, and changes rarely. */
 const FAILED_REFRESH_MS = 10_000;
@@ -79,8 +79,14 @@ function Facts({ inbox }: { inbox: Inbox }): JSX.Element {
     <dl class="event-fields">
       <dt>Address</dt>
       <dd>{truncate(inbox.Url, 500)}</dd>
-      <dt>From</dt>
-      <dd>{mappingOf(inbox)}</dd>
+      <dt>Mapping</dt>
+      <dd>
+        {inbox.From
+          ? `preset ${truncate(inbox.From, 64)}`
+          : inbox.Mapping
+            ? "its own"
+            : "none: the body is the payload"}
+      </dd>
       <dt>Namespace</dt>
       <dd>{truncate(inbox.Namespace, 128)}</dd>
       <dt>Authentication</dt>

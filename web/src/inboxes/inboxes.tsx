@@ -8,7 +8,7 @@ import { HOME, type Navigate, type Route } from "../navigation/route";
 import { formatCount } from "../text/count";
 import { truncate } from "../text/escape";
 import { formatDateTime, formatDuration } from "../text/moment";
-import { type Inbox, mappingOf, ResultBadge } from "./delivery";
+import { type Inbox, ResultBadge } from "./delivery";
 import { InboxView } from "./inbox";
 
 interface Props {
@@ -52,7 +52,7 @@ function InboxList({ api, navigate }: Omit<Props, "route">): JSX.Element {
           "–"
         ),
     },
-    { name: "From", cell: mappingOf },
+    { name: "Preset", cell: ({ From }) => truncate(From, 64) || "–" },
     { name: "Namespace", cell: ({ Namespace }) => truncate(Namespace, 128) },
     {
       name: "Not mapped",
