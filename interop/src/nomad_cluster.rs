@@ -54,6 +54,8 @@ pub struct NomadCluster {
     node: Option<NomadProcess>,
     /// The management token, if ACLs are enabled.
     token: Option<String>,
+    /// How full the disk must be for the node to delete the files of finished tasks.
+    gc_disk_percent: u8,
     folder: TempDir,
 }
 
@@ -151,6 +153,15 @@ impl NomadCluster {
         Ok(nomad)
     }
 
+    /// Like [`NomadCluster::start`], with a node that regards its disk as full, and deletes the files of an allocation as
+    /// soon as it has ended.
+    pub fn start_with_full_disk() -> Result<NomadCluster> {
+        let mut nomad = NomadCluster::start_servers(&NomadOptions::default())?;
+        nomad.gc_disk_percent = 1;
+        nomad.start_node(&[], &BTreeMap::new())?;
+        Ok(nomad)
+    }
+
     /// Starts servers without a client node.
     pub fn start_servers(options: &NomadOptions) -> Result<NomadCluster> {
         let servers =
@@ -160,6 +171,7 @@ impl NomadCluster {
             servers: servers.collect::<Result<_>>()?,
             node: None,
             token: None,
+            gc_disk_percent: 100,
             folder: tempfile::tempdir()?,
         };
         let others: Vec<_> = nomad.servers.iter().map(|it| it.serf.to_string()).collect();
@@ -216,12 +228,13 @@ impl NomadCluster {
             "client {{\n enabled = true\n servers = {servers:?}\n network_interface = \"lo\"\n\
              gc_max_allocs = 1000\n\
              # Otherwise it deletes logs early on a machine whose disk is nearly full.\n\
-             gc_disk_usage_threshold = 100\n gc_inode_usage_threshold = 100\n\
+             gc_disk_usage_threshold = {}\n gc_inode_usage_threshold = 100\n\
              chroot_env {{\n{chroot}}}\n\
              # Otherwise it sends requests to the metadata services of cloud providers.\n\
              options = {{ \"fingerprint.denylist\" = \"env_aws,env_gce,env_azure,env_digitalocean\" }}\n}}\n\
              plugin \"raw_exec\" {{\n config {{\n enabled = true\n}}\n}}\n\
              acl {{\n enabled = {}\n}}\n",
+            self.gc_disk_percent,
             self.token.is_some()
         );
         node.configure(self.folder.path(), &settings)?;

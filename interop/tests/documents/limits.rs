@@ -97,6 +97,11 @@ logs nomad/logs DELETED_FILES_MAX and {} files
 logs nomad/logs PARTIAL_LINE_DELAY after {} without output
 logs nomad/logs RETRY_AFTER_MAX `Retry-After` counts up to {}.
 logs nomad/logs OLD_LINE_AGE lines older than {},
+logs nomad/logs NEXT_RUN_MS_MAX failure over {} late
+logs nomad/logs WAITING_MS_MAX the event within {},
+logs nomad/logs WAITING_EVENTS_MAX before {} newer ones
+logs nomad/logs PUBLISH_FAILURE_MS_MAX last lines for {}.
+logs-reference nomad/logs STREAM_BYTES_MAX at most {}. A longer
 logs nomad/logs GAPS_MAX The latest {} events
 logs nomad/logs EVENT_INTERVAL_MS within {} become one event
 logs nomad/logs STATUS_AGE_MS_MAX saved its status for {};

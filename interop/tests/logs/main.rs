@@ -10,6 +10,7 @@ mod vector;
 mod clickhouse;
 mod deployment;
 mod interruptions;
+mod last_lines;
 mod loki;
 mod long_run;
 mod node;

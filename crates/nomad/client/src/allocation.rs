@@ -2,6 +2,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer};
 
+use crate::failed_run::{FailedRun, TaskEvent, failed_runs};
+
 /// An allocation: a job's task group placed on a node.
 ///
 /// Nomad's lists, single objects and events contain different subsets of these fields; absent fields are empty.
@@ -81,6 +83,17 @@ impl Allocation {
         self.task_states.get(task)?.started_at.as_deref()
     }
 
+    /// The runs of a task that failed, oldest first. Nomad reports only the latest ten events of a task.
+    pub fn failed_runs(&self, task: &str) -> Vec<FailedRun> {
+        let state = self.task_states.get(task);
+        state.map_or_else(Vec::new, |state| failed_runs(&state.events))
+    }
+
+    /// How often Nomad has restarted a task.
+    pub fn task_restarts(&self, task: &str) -> u64 {
+        self.task_states.get(task).map_or(0, |state| state.restarts)
+    }
+
     /// Index within the task group: 2 for `web.app[2]`.
     pub fn index_in_group(&self) -> Option<u32> {
         let (_, rest) = self.name.rsplit_once('[')?;
@@ -126,6 +139,9 @@ struct TaskState {
     #[serde(deserialize_with = "or_default")]
     state: String,
     started_at: Option<String>,
+    restarts: u64,
+    #[serde(deserialize_with = "or_default")]
+    events: Vec<TaskEvent>,
 }
 
 /// A value of which only the key matters.

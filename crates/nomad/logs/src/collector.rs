@@ -25,6 +25,7 @@ use crate::direct::{Positions, RunningShipper, ShippedTask, Shipper, ShipperProb
 use crate::gaps::{GapPublisher, GapSource, Loss};
 use crate::held_files::HeldFiles;
 use crate::ignored_settings::ignored_settings;
+use crate::last_lines::{LastLines, LastLinesConfig, Outbox};
 use crate::log_links::LogLinks;
 use crate::out_dir::FileChange;
 use crate::read_progress::{LogReader, ProgressChecker, log_files};
@@ -82,6 +83,8 @@ pub struct Collector {
     shipper: Option<Shipper>,
     probe: Option<ShipperProbe>,
     gap_publisher: Option<GapPublisher>,
+    /// Only while the collector runs.
+    last_lines: Option<LastLines>,
     /// When the previous run last listed the allocations, in Unix milliseconds.
     last_run_listed_at: u64,
     sidecar: Option<Sidecar>,
@@ -109,7 +112,7 @@ impl Collector {
     /// If the configuration is invalid.
     pub fn new(mut config: Config, nomad: NomadConfig) -> Result<Collector, Error> {
         config.make_absolute()?;
-        if config.out.is_none() && config.direct.is_none() {
+        if config.out.is_none() && !config.publishes_events() {
             return Err(Error::Settings(
                 "no output is configured: set a directory for Vector's configuration (out), \
                  or a target for the logs ([logs.direct])"
@@ -117,6 +120,13 @@ impl Collector {
             ));
         }
         config.check_direct_settings()?;
+        if let Some(problem) = config
+            .last_lines
+            .as_ref()
+            .and_then(LastLinesConfig::problem)
+        {
+            return Err(Error::Settings(problem));
+        }
         let saved = SavedState::load(&config.data_dir);
         let events = match &config.events_from {
             None => Client::new(nomad.clone())?,
@@ -151,6 +161,7 @@ impl Collector {
             probe: shipper.as_ref().map(Shipper::probe),
             shipper,
             gap_publisher: None,
+            last_lines: None,
             last_run_listed_at: CollectorStatus::load(&config.data_dir)
                 .map_or(0, |it| it.listed_at),
             sidecar: None,
@@ -165,6 +176,11 @@ impl Collector {
     /// # Errors
     /// Like [`Collector::new`], and if a directory cannot be created.
     pub fn sidecar(mut config: Config, sidecar: Sidecar) -> Result<Collector, Error> {
+        if config.last_lines.is_some() {
+            let problem = "[logs.last_lines] has no effect with --beside, because only Nomad's API reports failures; \
+                           remove it, and set it in a collector of the node";
+            return Err(Error::Settings(problem.to_owned()));
+        }
         config.alloc_dir = sidecar.alloc_dir(&config.data_dir)?;
         config.own_alloc = None;
         // The variables of a task do not include it.
@@ -186,7 +202,7 @@ impl Collector {
         Ok(collector)
     }
 
-    /// Publishes an event for each loss of lines.
+    /// Publishes an event for each loss of lines, and those of `[logs.last_lines]`.
     pub fn publish_gaps(&mut self, publisher: GapPublisher) {
         self.gap_publisher = Some(publisher);
     }
@@ -244,14 +260,18 @@ impl Collector {
     /// another collector uses the data directory.
     pub async fn run(mut self, stop: impl Future<Output = ()>) -> Result<(), Error> {
         let _lock = DataLock::acquire(&self.config.data_dir).await?;
+        let outbox = self.load_last_lines()?;
         let data_dir = self.config.data_dir.clone();
         let mut writer = StatusWriter::new(self.status.clone(), self.probe.clone(), data_dir);
         writer.write();
         let gaps = self.probe.as_ref().map(|probe| probe.gaps.clone());
-        let publishing = gaps.zip(self.gap_publisher.clone());
+        let publisher = self.gap_publisher.clone();
         let publish = async |time: u64| {
-            if let Some((gaps, publisher)) = &publishing {
+            if let (Some(gaps), Some(publisher)) = (&gaps, &publisher) {
                 gaps.publish(publisher, time).await;
+            }
+            if let (Some(outbox), Some(publisher)) = (&outbox, &publisher) {
+                outbox.publish(publisher, now().0).await;
             }
         };
         let keep_publishing = async {
@@ -267,8 +287,32 @@ impl Collector {
         };
         // The next run publishes the others.
         let _ = timeout(LAST_GAPS_TIMEOUT, publish(u64::MAX)).await;
+        if let Some(outbox) = outbox {
+            outbox.save();
+            self.status.lock().last_lines = Some(outbox.status());
+        }
         writer.finish(result.as_ref().err());
         result
+    }
+
+    /// Returns the queue of events with last lines, if they are published.
+    fn load_last_lines(&mut self) -> Result<Option<Outbox>, Error> {
+        let Config {
+            alloc_dir,
+            data_dir,
+            ..
+        } = &self.config;
+        let Some(config) = self.config.last_lines.clone() else {
+            Outbox::remove(data_dir);
+            return Ok(None);
+        };
+        if self.gap_publisher.is_none() {
+            let problem =
+                "[logs.last_lines] needs a timeline: set gaps_to to the address of a tidings agent";
+            return Err(Error::Settings(problem.to_owned()));
+        }
+        let last_lines = LastLines::load(config, alloc_dir, data_dir, now().0)?;
+        Ok(Some(self.last_lines.insert(last_lines).outbox.clone()))
     }
 
     async fn collect(&mut self, stop: impl Future<Output = ()>) -> Result<(), Error> {
@@ -285,6 +329,9 @@ impl Collector {
         let shipper = self.shipper.take().map(|shipper| shipper.start(&self.node));
         self.update_shipper(shipper.as_ref());
         let result = self.follow_tasks(shipper.as_ref(), stop).await;
+        if let Some(last_lines) = &mut self.last_lines {
+            last_lines.finish(now().0);
+        }
         if let Some(shipper) = shipper {
             self.find_last_tasks();
             self.update_shipper(Some(&shipper));
@@ -352,7 +399,11 @@ impl Collector {
                 Ok(()) = is_streaming.changed() => {
                     self.status.lock().is_streaming = *is_streaming.borrow_and_update();
                 }
-                _ = new_files.tick(), if self.out.is_some() => {
+                _ = new_files.tick(), if self.out.is_some() || self.last_lines.is_some() => {
+                    if let Some(last_lines) = self.last_lines.as_mut().filter(|_| self.is_listed) {
+                        last_lines.advance(&self.tracker, now().0);
+                        self.status.lock().last_lines = Some(last_lines.outbox.status());
+                    }
                     self.held_files.open_new(now());
                     if let Some(links) = &mut self.links
                         && let Err(error) = links.create_due(Instant::now())
@@ -597,6 +648,9 @@ impl Collector {
                     self.record_missed_task(allocation, task);
                 }
             }
+        }
+        if let Some(last_lines) = &mut self.last_lines {
+            last_lines.observe(allocation, &self.tracker, now().0);
         }
         let mut status = self.status.lock();
         for problem in problems {

@@ -9,6 +9,7 @@ use tidings_vector_config::{CollectionRules, ConfigFormat, OptionalField, TableK
 
 use crate::Error;
 use crate::direct::{DirectConfig, LineTime};
+use crate::last_lines::LastLinesConfig;
 
 const DELETED_BYTES_DEFAULT: u64 = 1 << 30;
 
@@ -91,8 +92,8 @@ pub struct Config {
     /// Without Vector: the largest total size of deleted files that stay open until the target has accepted them, in bytes.
     /// Their space on the disk is not free until then.
     pub max_deleted_bytes: u64,
-    /// Where events about lost lines are published: addresses of tidings agents, or the path of an events socket. `None`:
-    /// in the agent that runs the collector, or else at `events_from`.
+    /// Where events about lost lines and last lines are published: addresses of tidings agents, or the path of an events
+    /// socket. `None`: in the agent that runs the collector, or else at `events_from`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gaps_to: Option<String>,
     /// File with the token for these addresses.
@@ -109,6 +110,9 @@ pub struct Config {
     /// Ships the logs without Vector.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub direct: Option<DirectConfig>,
+    /// Publishes the last lines of tasks that fail.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_lines: Option<LastLinesConfig>,
 }
 
 /// A configuration file. Other tables are ignored.
@@ -157,6 +161,7 @@ impl Default for Config {
             own_alloc: None,
             node_id: None,
             direct: None,
+            last_lines: None,
         }
     }
 }
@@ -210,14 +215,25 @@ impl Config {
         Ok(())
     }
 
+    /// Whether the collector can have events for a timeline: about lost lines, or with the last lines of a task.
+    pub fn publishes_events(&self) -> bool {
+        self.direct.is_some() || self.last_lines.is_some()
+    }
+
     /// Refuses the settings for shipping without Vector if they are invalid or would have no effect.
     pub(crate) fn check_direct_settings(&self) -> Result<(), Error> {
         let refused = |text: String| Err(Error::Settings(text));
         let settings = [
             ("time_format", self.time_format.is_some()),
             ("time_pattern", self.time_pattern.is_some()),
-            ("gaps_to", self.gaps_to.is_some()),
-            ("gaps_token_file", self.gaps_token_file.is_some()),
+            (
+                "gaps_to",
+                self.gaps_to.is_some() && !self.publishes_events(),
+            ),
+            (
+                "gaps_token_file",
+                self.gaps_token_file.is_some() && !self.publishes_events(),
+            ),
             (
                 "max_deleted_bytes",
                 self.max_deleted_bytes != DELETED_BYTES_DEFAULT,

@@ -32,6 +32,12 @@ const PUBLISH_TIMEOUT: Duration = Duration::from_secs(15);
 pub type GapPublisher =
     Arc<dyn Fn(String) -> Pin<Box<dyn Future<Output = Result<(), String>> + Send>> + Send + Sync>;
 
+/// Calls the publisher with a time limit.
+pub(crate) async fn publish_in_time(publisher: &GapPublisher, event: String) -> Result<(), String> {
+    let published = timeout(PUBLISH_TIMEOUT, publisher(event)).await;
+    published.unwrap_or_else(|_| Err("no response in time".to_owned()))
+}
+
 /// Lines of a task that never reach the target. The JSON field names are stored and released.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gap {
@@ -327,8 +333,7 @@ impl Gaps {
         // A token may lack the permission for one namespace only, so a failure does not stop the others.
         let mut failure = String::new();
         for gap in due {
-            let published = timeout(PUBLISH_TIMEOUT, publisher(gap.event())).await;
-            match published.unwrap_or_else(|_| Err("no response in time".to_owned())) {
+            match publish_in_time(publisher, gap.event()).await {
                 Ok(()) => {
                     let mut state = self.state.lock();
                     for entry in state.entries.iter_mut().filter(|it| it.gap == gap) {

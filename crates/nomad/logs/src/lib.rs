@@ -8,6 +8,7 @@
 //!
 //! Events provide changes immediately. Lists provide changes that the events missed, a few seconds later and without a
 //! lost line. `tidings-vector-config` decides which tasks are collected, and for how long.
+//! `last_lines` also publishes the end of the output of each task that fails.
 //!
 //! The collector reads and writes files most of the time, so it needs a separate thread and runtime.
 
@@ -21,6 +22,7 @@ mod health_server;
 mod held_files;
 mod ignored_settings;
 mod import;
+mod last_lines;
 mod log_links;
 mod new_files;
 mod out_dir;
@@ -39,6 +41,7 @@ pub use config::{Config, Layout, LogLevel, TimeSpan};
 pub use error::Error;
 pub use gaps::{Gap, GapPublisher, GapSource, Loss, LossReason};
 pub use import::{Imported, import};
+pub use last_lines::{LastLinesConfig, LastLinesStatus};
 pub use out_dir::{FileChange, OutDir};
 pub use sidecar::Sidecar;
 pub use status::{CollectorStatus, RetainedAllocation, RunState};

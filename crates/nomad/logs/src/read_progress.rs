@@ -5,6 +5,7 @@ use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use rustix::fs::{Mode, OFlags};
 use tidings_vector_config::{
     LogFile, Position, ReadProgress, TrackedAllocation, component_id, logs_dir, parse_checkpoints,
 };
@@ -31,6 +32,16 @@ pub(crate) fn try_log_files(dir: &Path) -> io::Result<Vec<(PathBuf, LogFile, Met
         Some((entry.path(), file, metadata))
     });
     Ok(files.collect())
+}
+
+/// Opens a regular file only, because tasks can put links and FIFOs into the directory.
+pub(crate) fn open_log_file(path: &Path) -> io::Result<File> {
+    let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NOFOLLOW | OFlags::NONBLOCK;
+    let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
+    match file.metadata()?.is_file() {
+        true => Ok(file),
+        false => Err(io::ErrorKind::NotFound.into()),
+    }
 }
 
 /// The program that reads the logs, as the source of its positions.

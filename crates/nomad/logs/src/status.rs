@@ -7,6 +7,7 @@ use tidings_prometheus::Exposition;
 use crate::Error;
 use crate::data_lock::DataLock;
 use crate::direct::ShipperStatus;
+use crate::last_lines::LastLinesStatus;
 use crate::out_dir::replace_file;
 
 /// Status of the collector, for `tidings logs status`, `/health` and `/metrics`. The JSON field names are released.
@@ -60,6 +61,8 @@ pub struct CollectorStatus {
     pub retained: Vec<RetainedAllocation>,
     /// Status of the shipper. `None` if Vector reads the logs.
     pub direct: Option<ShipperStatus>,
+    /// `None` unless the last lines of failed tasks are published.
+    pub last_lines: Option<LastLinesStatus>,
 }
 
 /// Whether a collector runs.
@@ -210,7 +213,7 @@ impl CollectorStatus {
             _ if since > LIST_AGE_MS_MAX && !self.is_streaming => {
                 Some(format!("no response from Nomad for {} s", since / 1000))
             }
-            _ => None,
+            _ => self.last_lines.as_ref()?.problem(now_ms),
         }
     }
 
@@ -309,6 +312,9 @@ impl CollectorStatus {
                 "Size of the deleted log files that are kept open for the target.",
                 direct.deleted_bytes,
             );
+        }
+        if let Some(last_lines) = &self.last_lines {
+            last_lines.write_metrics(&mut text);
         }
         text.into_text()
     }

@@ -7,7 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use serde::Serialize;
 use tidings_event::Timestamp;
 use tidings_logs::direct::ShipperStatus;
-use tidings_logs::{CollectorStatus, FileChange, Imported, Plan};
+use tidings_logs::{CollectorStatus, FileChange, Imported, LastLinesStatus, Plan};
 
 use crate::terminal::output::pluralize;
 use crate::terminal::printable::printable;
@@ -114,6 +114,9 @@ pub fn status(status: &CollectorStatus, now: u64) -> String {
     if let Some(direct) = &status.direct {
         text.push_str(&shipping(direct));
     }
+    if let Some(status) = &status.last_lines {
+        text.push_str(&last_lines(status));
+    }
     if !status.retained.is_empty() {
         let row = |task: &tidings_logs::RetainedAllocation| {
             vec![
@@ -136,6 +139,21 @@ pub fn status(status: &CollectorStatus, now: u64) -> String {
         let _ = writeln!(text, "\n{}", printable(problem));
     }
     text
+}
+
+/// The lines of the status about the last lines of failed tasks.
+fn last_lines(status: &LastLinesStatus) -> String {
+    let mut text = format!(
+        "last lines   {} published, {} waiting",
+        status.published, status.waiting
+    );
+    for (reason, count) in &status.dropped {
+        let _ = write!(text, ", {count} dropped ({})", printable(reason));
+    }
+    if !status.error.is_empty() {
+        let _ = write!(text, "\n             {}", printable(&status.error));
+    }
+    text + "\n"
 }
 
 /// The lines of the status about shipping without Vector.

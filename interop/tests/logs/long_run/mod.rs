@@ -11,7 +11,7 @@
 //! `CONTRIBUTING.md` describes the variables that select other runs.
 
 mod chat;
-mod endpoint;
+pub mod endpoint;
 mod following;
 mod losses;
 mod plan;
@@ -22,7 +22,7 @@ mod state;
 mod statuses;
 mod target;
 mod timeline;
-mod waiting;
+pub mod waiting;
 mod workload;
 
 use std::thread;

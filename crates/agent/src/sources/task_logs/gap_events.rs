@@ -1,4 +1,4 @@
-//! Publishes the collector's events about lost lines.
+//! Publishes the collector's events: about lost lines, and with the last lines of failed tasks.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -52,16 +52,16 @@ async fn submit(
 }
 
 /// Publishes to the agents or the socket in `gaps_to`, or else to the agent in `events_from`. `None` if there is neither,
-/// or if Vector reads the logs.
+/// or if the collector has no events.
 ///
 /// # Errors
 /// An address, the token or a certificate is invalid.
 pub fn configured_gap_publisher(config: &LogsConfig) -> Result<Option<GapPublisher>, Error> {
     let target = config.gaps_to.as_ref().or(config.events_from.as_ref());
-    let target = target.filter(|_| config.direct.is_some());
+    let target = target.filter(|_| config.publishes_events());
     let is_socket = target.is_some_and(|it| it.starts_with(['/', '.']));
     if config.gaps_token_file.is_some() && (target.is_none() || is_socket) {
-        let problem = "gaps_token_file needs [logs.direct], and the address of an agent in gaps_to";
+        let problem = "gaps_token_file needs [logs.direct] or [logs.last_lines], and the address of an agent in gaps_to";
         return Err(Error::Settings(problem.to_owned()));
     }
     let Some(target) = target.cloned() else {
@@ -71,7 +71,7 @@ pub fn configured_gap_publisher(config: &LogsConfig) -> Result<Option<GapPublish
     let client = client.map_err(|error| {
         let error = error_chain(&error);
         Error::Settings(format!(
-            "cannot publish events about lost lines (gaps_to): {error}"
+            "cannot publish events about lost lines or last lines (gaps_to): {error}"
         ))
     })?;
     Ok(Some(Arc::new(move |event| {

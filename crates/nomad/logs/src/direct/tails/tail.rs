@@ -1,14 +1,13 @@
-use std::fs::{File, Metadata};
+use std::fs::File;
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
-use rustix::fs::{Mode, OFlags};
-
 use super::growth::Growth;
 use crate::gaps::{Loss, LossReason};
+use crate::read_progress::open_log_file;
 
 /// A log file, and how far it was shipped.
 pub(super) struct Tail {
@@ -44,12 +43,9 @@ impl Tail {
         }
     }
 
-    /// Opens a regular file only, because tasks can put links and FIFOs into the directory.
     pub(super) fn open(&mut self) -> io::Result<()> {
-        let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NOFOLLOW | OFlags::NONBLOCK;
-        let file = File::from(rustix::fs::open(&*self.path, flags, Mode::empty())?);
-        let metadata = Some(file.metadata()?).filter(Metadata::is_file);
-        self.inode = Some(metadata.ok_or(io::ErrorKind::NotFound)?.ino());
+        let file = open_log_file(&self.path)?;
+        self.inode = Some(file.metadata()?.ino());
         self.file = Some(file);
         Ok(())
     }

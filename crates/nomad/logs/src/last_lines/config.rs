@@ -1,0 +1,64 @@
+use serde::{Deserialize, Serialize};
+use tidings_pacing::Rate;
+
+const LINES_MAX: usize = 1_000;
+/// Both streams stay below the size limit of an event, even if JSON has to escape every byte.
+const STREAM_BYTES_MAX: usize = 32 << 10;
+const EVENTS_PER_MINUTE_MAX: usize = 6_000;
+
+/// The table `[logs.last_lines]`. With it, the collector publishes the last lines of each task that fails.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct LastLinesConfig {
+    /// Most lines of each stream.
+    pub lines: usize,
+    /// Most bytes of each stream.
+    pub bytes: usize,
+    /// Most events of this node in a minute.
+    pub events_per_minute: usize,
+}
+
+impl Default for LastLinesConfig {
+    fn default() -> LastLinesConfig {
+        LastLinesConfig {
+            lines: 50,
+            bytes: 8 << 10,
+            events_per_minute: 60,
+        }
+    }
+}
+
+impl LastLinesConfig {
+    /// A sentence about the first value that is out of its range.
+    pub(crate) fn problem(&self) -> Option<String> {
+        let values = [
+            ("lines", self.lines, LINES_MAX),
+            ("bytes", self.bytes, STREAM_BYTES_MAX),
+            (
+                "events_per_minute",
+                self.events_per_minute,
+                EVENTS_PER_MINUTE_MAX,
+            ),
+        ];
+        let mut invalid = values
+            .into_iter()
+            .filter(|(_, value, max)| !(1..=*max).contains(value));
+        let (name, value, max) = invalid.next()?;
+        Some(format!(
+            "invalid last_lines.{name} {value}: expected a number from 1 to {max}"
+        ))
+    }
+
+    /// Runs that Nomad restarts get only half of the burst, so that a crash loop leaves room for final failures.
+    pub(super) fn rate(&self, is_final: bool) -> Rate {
+        let per_minute = self.events_per_minute as f64;
+        Rate {
+            per_second: per_minute / 60.0,
+            burst: if is_final {
+                per_minute
+            } else {
+                per_minute / 2.0
+            },
+        }
+    }
+}
