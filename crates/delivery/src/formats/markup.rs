@@ -6,6 +6,10 @@ pub(super) const MARKUP: &str = "markup";
 
 /// Longest text of an event in a message, in characters. Longer ones are cut.
 const TEXT_CHARS_MAX: usize = 200;
+/// Most lines in a block of code.
+const CODE_LINES_MAX: usize = 20;
+/// Longest line in a block of code. Longer ones are cut.
+const CODE_LINE_BYTES_MAX: usize = 400;
 /// Zero-width space. It separates characters that would have a meaning together.
 const SEPARATOR: char = '\u{200b}';
 
@@ -77,11 +81,7 @@ impl Markup {
                 '&' => escaped.push_str("&amp;"),
                 '<' => escaped.push_str("&lt;"),
                 '>' => escaped.push_str("&gt;"),
-                // Control characters, and those that are invisible or change the text direction.
-                c if c.is_control() => escaped.push(' '),
-                '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{2069}' => {
-                    escaped.push(' ');
-                }
+                c if is_invisible(c) => escaped.push(' '),
                 '@' if is_url => escaped.push_str("%40"),
                 c if is_url => escaped.push(c),
                 // A mention, such as @channel, begins a word; an e-mail address does not.
@@ -99,6 +99,52 @@ impl Markup {
         }
         escaped
     }
+
+    /// The last lines of a program's output as a block of code, whose lines have at most `bytes_max` bytes.
+    pub fn code_block(self, output: &str, bytes_max: usize) -> String {
+        let (mut lines, mut bytes) = (Vec::new(), 0);
+        for line in output.trim_end().lines().rev() {
+            let line = self.code_line(line, CODE_LINE_BYTES_MAX.min(bytes_max));
+            bytes += line.len() + 1;
+            if !lines.is_empty() && (lines.len() == CODE_LINES_MAX || bytes > bytes_max) {
+                lines.push("…".to_owned());
+                break;
+            }
+            lines.push(line);
+        }
+        lines.reverse();
+        format!("```\n{}\n```", lines.join("\n"))
+    }
+
+    /// Escapes a line so that it neither ends the block nor notifies anyone, and removes its colours.
+    fn code_line(self, line: &str, bytes_max: usize) -> String {
+        let mut escaped = String::new();
+        let mut before = ' ';
+        for c in console::strip_ansi_codes(line).chars() {
+            if escaped.len() >= bytes_max {
+                escaped.push('…');
+                break;
+            }
+            match (self, c) {
+                (Markup::Slack, '&') => escaped.push_str("&amp;"),
+                (Markup::Slack, '<') => escaped.push_str("&lt;"),
+                (Markup::Slack, '>') => escaped.push_str("&gt;"),
+                // Markdown shows entities in code as they are, but Mattermost translates Slack's <!channel> even there.
+                (_, '`' | '<') => escaped.extend([c, SEPARATOR]),
+                (_, '@') if !before.is_ascii_alphanumeric() => escaped.extend([c, SEPARATOR]),
+                (_, c) if c != '\t' && is_invisible(c) => escaped.push(' '),
+                (_, c) => escaped.push(c),
+            }
+            before = c;
+        }
+        escaped
+    }
+}
+
+/// Whether a character is a control character, is invisible, or changes the direction of text.
+fn is_invisible(c: char) -> bool {
+    c.is_control()
+        || matches!(c, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{2069}')
 }
 
 /// Whether a character can format text in Markdown.

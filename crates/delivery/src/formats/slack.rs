@@ -22,6 +22,8 @@ const FIELDS_MAX: usize = 12;
 const DETAIL_CHARS_MAX: usize = 400;
 /// Limit of all details of a sentence. Mattermost splits messages after 16,383 characters.
 const DETAILS_BYTES_MAX: usize = 12_000;
+/// Limit of a program's output in a message. Slack splits messages after 4,000 characters, also within a block of code.
+const OUTPUT_BYTES_MAX: usize = 3_000;
 
 /// Encodes events as chat messages.
 pub(super) struct ChatEncoder {
@@ -92,7 +94,13 @@ fn text(event: &EventView<'_>, rules: &Rules, markup: Markup) -> String {
         Severity::Warning => "\u{1f7e1} Warning: ",
         Severity::Error => "\u{1f534} Error: ",
     };
-    format!("{label}{}", description(event, rules, markup))
+    let mut text = format!("{label}{}", description(event, rules, markup));
+    let outputs = rules.describe(event).output;
+    for output in &outputs {
+        let lines = markup.code_block(&output.text, OUTPUT_BYTES_MAX / outputs.len());
+        let _ = write!(text, "\n{}:\n{lines}", markup.escaped(&output.name));
+    }
+    text
 }
 
 fn description(event: &EventView<'_>, rules: &Rules, markup: Markup) -> String {
@@ -234,6 +242,45 @@ mod tests {
             "Namespace": "shop", "Payload": { "Allocation": allocation } }));
         assert!(text.ends_with(": not found · namespace shop"), "{text}");
         assert!(text.len() < 16_383);
+    }
+
+    fn last_lines(markup: &str, stdout: &str, stderr: &str) -> String {
+        let output = json!({ "Task": "main", "AllocationName": "web", "Message": "Exit Code: 3", "Failed": true,
+            "Stdout": stdout, "Stderr": stderr });
+        let event = json!({ "Topic": "TaskOutput", "Type": "TaskFailed", "Payload": { "TaskOutput": output } });
+        message_in(markup, event)
+    }
+
+    #[test]
+    fn last_lines_of_a_task_are_shown_as_text() {
+        let lines = "\u{1b}[31m*a* & b\u{1b}[0m\r\n```\n<!channel> @here\u{202e}";
+        assert_eq!(
+            last_lines("slack", "", lines),
+            "\u{1f534} Error: *Last lines of main in web*\nExit Code: 3\nStderr:\n\
+             ```\n*a* &amp; b\n`\u{200b}`\u{200b}`\u{200b}\n&lt;!channel&gt; @\u{200b}here \n```"
+        );
+        let markdown = last_lines("markdown", lines, "");
+        assert!(markdown.contains("Stdout:\n```\n*a* & b\n"), "{markdown}");
+        assert!(
+            markdown.ends_with("<\u{200b}!channel> @\u{200b}here \n```"),
+            "{markdown}"
+        );
+    }
+
+    #[test]
+    fn long_output_keeps_its_end_and_fits_into_one_message() {
+        let numbers: String = (1..=50).map(|number| format!("{number}\n")).collect();
+        let text = last_lines("slack", &numbers, "");
+        assert!(
+            text.contains("```\n…\n31\n") && text.ends_with("\n50\n```"),
+            "{text}"
+        );
+        let long = format!("{}\n", "&".repeat(1_000)).repeat(50) + "end";
+        let text = last_lines("slack", &long, &long);
+        assert!(
+            text.len() < 4_000 && text.ends_with("…\nend\n```"),
+            "{text}"
+        );
     }
 
     #[test]
