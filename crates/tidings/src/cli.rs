@@ -304,7 +304,7 @@ Examples:
   tidings top --addr s1.example:7480 --filter 'Payload.version > 6'
 
 Keys: q quits, Tab and 1 to 4 switch views, Space pauses, Enter expands an event,
-t and / set a filter.")]
+s searches like the web page, e shows only errors, t and / set topics and an expression.")]
     Top(TopArgs),
     /// Show what changed before an event, or how an object has developed
     #[command(after_help = "\

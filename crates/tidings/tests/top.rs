@@ -10,6 +10,7 @@ use std::net::TcpListener;
 
 use real_agent::{Agent, describe, event_lines, output, tidings};
 use rustix::process::Signal;
+use serde_json::json;
 use terminal::Terminal;
 
 fn top(agent: &Agent, rows: u16, columns: u16) -> Terminal {
@@ -86,6 +87,48 @@ fn top_shows_live_events_and_handles_keys() {
     top.press("q");
     assert!(top.wait().success());
     top.assert_restored();
+}
+
+#[test]
+fn top_marks_only_failures_cuts_long_text_and_searches() {
+    const RED: u8 = 1;
+    const YELLOW: u8 = 3;
+    let folder = tempfile::tempdir().unwrap();
+    let agent = Agent::start(folder.path());
+    let allocation = |name: &str, status: &str| {
+        json!({ "Topic": "Allocation", "Type": "AllocationUpdated", "Key": name,
+            "Payload": { "Allocation": { "Name": name, "ClientStatus": status } } })
+    };
+    let output = json!({ "Task": "main", "AllocationName": "db", "Stderr": "first\n\u{1b}[31mno space left" });
+    let events = [
+        allocation("web", "failed"),
+        allocation("cache", "running"),
+        allocation(&"long".repeat(30), "running"),
+        json!({ "Topic": "TaskOutput", "Type": "TaskFailed", "Key": "db", "Payload": { "TaskOutput": output } }),
+    ];
+    let lines = events.map(|event| format!("{event}\n")).concat();
+    let published = agent.run_with_input(&["publish", "--ndjson", "-"], &lines);
+    assert!(published.status.success(), "{}", describe(&published));
+
+    let mut top = top(&agent, 40, 80);
+    top.wait_for("✗ Allocation web: failed");
+    top.wait_for("… Allocation");
+    top.press("\r");
+    top.wait_for("  no space left");
+    assert_eq!(top.text_in_color(RED), ["✗ Allocation web: failed"]);
+    assert!(
+        top.text_in_color(YELLOW)
+            .contains(&"! Last lines of main in db".to_owned())
+    );
+
+    top.press("s\"cache: running\" -failed\r");
+    top.wait_until("found", |screen| {
+        screen.contains("Allocation cache") && !screen.contains("web")
+    });
+    top.press("s\u{15}\re");
+    top.wait_until("only errors", |screen| {
+        screen.contains("web: failed") && !screen.contains("cache")
+    });
 }
 
 #[test]

@@ -95,6 +95,26 @@ impl Terminal {
         self.screen.lock().unwrap().screen().contents()
     }
 
+    /// The text of the cells with this number of the terminal's palette, one line for each row that has any.
+    pub fn text_in_color(&self, color: u8) -> Vec<String> {
+        let parser = self.screen.lock().unwrap();
+        let screen = parser.screen();
+        let size = screen.size();
+        let row = |row| {
+            let cells = (0..u16::from(size.1)).filter_map(|column| screen.cell(row, column));
+            let colored = cells.filter(|cell| cell.fgcolor() == vt100::Color::Idx(color));
+            colored
+                .map(|cell| cell.contents())
+                .collect::<String>()
+                .trim()
+                .to_owned()
+        };
+        (0..u16::from(size.0))
+            .map(row)
+            .filter(|text| !text.is_empty())
+            .collect()
+    }
+
     /// Waits until the screen contains this text.
     pub fn wait_for(&self, text: &str) {
         self.wait_until(text, |screen| screen.contains(text));

@@ -7,6 +7,7 @@ use ratatui::text::{Line, Span};
 use tidings_api_types::webhooks::WebhookState;
 use tidings_client::Severity;
 
+use super::ellipsis::{fit, fit_end};
 use super::model::{FilterField, Model, View};
 use super::palette::{FAINT, color};
 use super::rates::TopicRate;
@@ -37,11 +38,11 @@ pub fn draw(model: &Model, frame: &mut Frame<'_>) {
         Constraint::Length(1),
     ]);
     let [head, rates, tabs, body, foot] = areas.areas(frame.area());
-    frame.render_widget(headline(model), head);
+    frame.render_widget(fit(headline(model), head.width), head);
     draw_rates(model, &topics, rates, frame);
-    frame.render_widget(tab_line(model), tabs);
+    frame.render_widget(fit(tab_line(model), tabs.width), tabs);
     views::draw(model, body, frame);
-    frame.render_widget(foot_line(model), foot);
+    frame.render_widget(fit(foot_line(model, foot.width), foot.width), foot);
 }
 
 fn headline(model: &Model) -> Line<'_> {
@@ -105,7 +106,7 @@ fn draw_rates(model: &Model, topics: &[TopicRate], area: Rect, frame: &mut Frame
             ),
             Span::styled(bars(&topic.steps, width), color(&topic.topic)),
         ]);
-        frame.render_widget(line, row);
+        frame.render_widget(fit(line, row.width), row);
     }
 }
 
@@ -166,13 +167,23 @@ fn tab_line(model: &Model) -> Line<'static> {
     Line::from(parts)
 }
 
-fn foot_line(model: &Model) -> Line<'_> {
+fn foot_line(model: &Model, width: u16) -> Line<'_> {
     if let Some((field, text)) = &model.editing {
         let label = match field {
+            FilterField::Search => r#"Search, such as "OOM Killed" -test key:web: "#,
             FilterField::Topics => "Topics, such as Job:web, Node: ",
             FilterField::Expression => "CEL expression, such as Payload.n > 1: ",
         };
-        return Line::from(vec![label.bold(), printable(text).into(), "█".into()]);
+        // A long text displaces the examples, and then its own beginning.
+        let (text, room) = (printable(text), usize::from(width).saturating_sub(1));
+        let label = match label.split_once(',') {
+            Some((name, _)) if label.len() + console::measure_text_width(&text) > room => {
+                format!("{name}: ")
+            }
+            _ => label.to_owned(),
+        };
+        let text = fit_end(&text, room.saturating_sub(label.len()));
+        return Line::from(vec![label.bold(), text.into(), "█".into()]);
     }
     let mut parts = Vec::new();
     let mut add = |key: &'static str, what: String| {
@@ -181,7 +192,13 @@ fn foot_line(model: &Model) -> Line<'_> {
     };
     let pause = if model.is_paused { "resume" } else { "pause" };
     add("q", "quit".to_owned());
-    add("Tab", "next view".to_owned());
+    add("s", "search".to_owned());
+    let severity = match model.filter.severity {
+        Severity::Info => "errors",
+        Severity::Error => "warnings",
+        Severity::Warning => "all",
+    };
+    add("e", severity.to_owned());
     add("Space", pause.to_owned());
     add("Enter", "details".to_owned());
     let topics = match model.filter.topics.as_slice() {
@@ -194,6 +211,7 @@ fn foot_line(model: &Model) -> Line<'_> {
         Some(expression) => format!("expression: {}", printable(expression)),
     };
     add("/", expression);
+    add("Tab", "next view".to_owned());
     Line::from(parts)
 }
 

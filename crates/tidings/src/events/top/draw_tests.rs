@@ -92,7 +92,11 @@ fn screen_shows_latest_events_and_rates() {
         lines[3],
         " 1 Events   2 Members 1/2   3 Servers 2   4 Deliveries 1, 1 failing"
     );
-    assert!(lines[5].starts_with("07:45:47.123 Volume"), "{lines:#?}");
+    assert!(
+        lines[5].starts_with("07:45:47.123   Started gv1"),
+        "{lines:#?}"
+    );
+    assert!(lines[5].contains(" Volume "), "{lines:#?}");
     assert!(lines[5].contains("gv1\\u{202e}"), "{lines:#?}");
     assert!(
         lines[6].contains(r#"web"#) && lines[6].contains(r#"{"version":7}"#),
@@ -143,7 +147,7 @@ fn low_rates_have_one_decimal() {
 #[test]
 fn every_terminal_size_can_be_drawn() {
     let mut model = model();
-    for key in ['1', '\n', '2', '3', '4'] {
+    for key in ['1', '\n', '2', '3', '4', 's'] {
         handle_key(&mut model, key);
         for (columns, rows) in [(1, 1), (3, 2), (10, 5), (40, 6), (300, 80)] {
             assert_eq!(screen(&model, columns, rows).len(), usize::from(rows));

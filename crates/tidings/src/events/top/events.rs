@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use tidings_client::{DescribedEvent, EventPage, HistoryPlace, Severity};
-use tidings_event::{Index, Timestamp};
+use tidings_event::{Index, Output, Timestamp};
 
 /// Number of lines to keep, which fill many screens.
 const LINES_MAX: usize = 1000;
@@ -28,6 +28,8 @@ pub struct DisplayedEvent {
     /// The node that the event is about, which may differ from the one that sent it.
     pub subject_node: String,
     pub severity: Severity,
+    /// What a program has printed, such as the last lines of a failed task.
+    pub output: Vec<Output>,
     /// JSON, cut at the limit.
     pub payload: String,
 }
@@ -172,6 +174,7 @@ impl DisplayedEvent {
             sentence: summary.sentence,
             subject_node: summary.node,
             severity: summary.severity,
+            output: summary.output,
             payload: text,
         }
     }

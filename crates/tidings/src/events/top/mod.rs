@@ -7,6 +7,7 @@
 //! ```
 
 mod draw;
+mod ellipsis;
 mod events;
 mod model;
 mod palette;

@@ -3,7 +3,7 @@
 use jiff::tz::TimeZone;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 use tidings_api_types::deliveries::DeliveryStatus;
-use tidings_client::{Entry, EventPage, HistoryRates, Selection, Servers};
+use tidings_client::{Entry, EventPage, HistoryRates, Selection, Servers, Severity};
 
 use super::events::Events;
 use super::rates::Rates;
@@ -48,6 +48,7 @@ pub struct Latest<T> {
 /// The part of the filter that the user edits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FilterField {
+    Search,
     Topics,
     Expression,
 }
@@ -165,6 +166,8 @@ impl Model {
             KeyCode::Tab => self.show(self.view.step(1)),
             KeyCode::BackTab => self.show(self.view.step(View::ALL.len() - 1)),
             KeyCode::Char(' ') => self.pause(!self.is_paused),
+            KeyCode::Char('s') => self.start_editing(FilterField::Search),
+            KeyCode::Char('e') => self.cycle_severity(),
             KeyCode::Char('t') => self.start_editing(FilterField::Topics),
             KeyCode::Char('/' | 'f') => self.start_editing(FilterField::Expression),
             KeyCode::Down | KeyCode::Char('j') => self.move_selection(1),
@@ -229,6 +232,7 @@ impl Model {
 
     fn start_editing(&mut self, field: FilterField) {
         let text = match field {
+            FilterField::Search => self.filter.search.clone().unwrap_or_default(),
             FilterField::Topics => self.filter.topics.join(", "),
             FilterField::Expression => self.filter.filter.clone().unwrap_or_default(),
         };
@@ -241,7 +245,7 @@ impl Model {
         };
         match key {
             KeyCode::Esc => return,
-            KeyCode::Enter => return self.set_filter(field, text.trim()),
+            KeyCode::Enter => return self.set_field(field, text.trim()),
             KeyCode::Backspace => {
                 text.pop();
             }
@@ -251,10 +255,21 @@ impl Model {
         self.editing = Some((field, text));
     }
 
-    /// Sets a part of the filter. A new filter discards the events and rates of the old one.
-    fn set_filter(&mut self, field: FilterField, text: &str) {
+    /// Shows only errors, then warnings too, then all events.
+    fn cycle_severity(&mut self) {
+        let mut filter = self.filter.clone();
+        filter.severity = match filter.severity {
+            Severity::Info => Severity::Error,
+            Severity::Error => Severity::Warning,
+            Severity::Warning => Severity::Info,
+        };
+        self.set_filter(filter);
+    }
+
+    fn set_field(&mut self, field: FilterField, text: &str) {
         let mut filter = self.filter.clone();
         match field {
+            FilterField::Search => filter.search = (!text.is_empty()).then(|| text.to_owned()),
             FilterField::Topics => {
                 let topics = text
                     .split(',')
@@ -264,6 +279,11 @@ impl Model {
             }
             FilterField::Expression => filter.filter = (!text.is_empty()).then(|| text.to_owned()),
         }
+        self.set_filter(filter);
+    }
+
+    /// A new filter discards the events and rates of the old one.
+    fn set_filter(&mut self, filter: Selection) {
         if filter != self.filter {
             self.filter = filter;
             self.events = Events::default();

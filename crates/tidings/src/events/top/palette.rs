@@ -3,7 +3,8 @@
 use ratatui::style::{Color, Style};
 
 /// Colors for topics, readable on light and dark backgrounds. These are numbers in the terminal's palette of 256.
-const COLORS: [u8; 8] = [31, 130, 64, 133, 67, 137, 72, 168];
+/// Red and yellow are reserved for errors and warnings.
+const COLORS: [u8; 8] = [31, 97, 64, 134, 67, 30, 72, 62];
 
 pub const FAINT: Style = Style::new().fg(Color::DarkGray);
 

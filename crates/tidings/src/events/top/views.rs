@@ -7,7 +7,7 @@ use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Style, Stylize as _};
 use ratatui::text::{Line, Span};
-use ratatui::widgets::{Block, Borders, Cell, Paragraph, Row, Table, TableState, Wrap};
+use ratatui::widgets::{Block, Borders, Paragraph, Row, Table, TableState, Wrap};
 use serde::Deserialize;
 use serde_json::Value;
 use tidings_api_types::Extensible::Known;
@@ -15,6 +15,7 @@ use tidings_api_types::deliveries::DeliveryStatus;
 use tidings_api_types::webhooks::WebhookState;
 use tidings_client::{Entry, Server, Severity};
 
+use super::ellipsis::fit;
 use super::events::{self, DisplayedEvent};
 use super::model::{Latest, Model, View};
 use super::palette::{FAINT, color};
@@ -25,6 +26,18 @@ use crate::terminal::printable::printable;
 
 /// The heading and the width of a column.
 type Column = (&'static str, Constraint);
+/// The cells of a row.
+type Cells = Vec<Line<'static>>;
+
+const PLAIN: Style = Style::new();
+const BOLD: Style = Style::new().bold();
+const EVENT_COLUMNS: [Column; 5] = [
+    ("TIME", Constraint::Length(12)),
+    ("  EVENT", Constraint::Fill(1)),
+    ("TOPIC", Constraint::Length(12)),
+    ("NAMESPACE", Constraint::Length(10)),
+    ("NODE", Constraint::Length(12)),
+];
 
 pub fn draw(model: &Model, area: Rect, frame: &mut Frame<'_>) {
     match model.view {
@@ -110,14 +123,13 @@ fn draw_events(model: &Model, area: Rect, frame: &mut Frame<'_>) {
     };
     let [list, detail] =
         Layout::vertical([Constraint::Min(0), Constraint::Length(below)]).areas(area);
-    let columns = [
-        ("TIME", Constraint::Length(12)),
-        ("TOPIC", Constraint::Fill(2)),
-        ("TYPE", Constraint::Fill(3)),
-        ("KEY", Constraint::Fill(3)),
-        ("NODE", Constraint::Fill(1)),
-        ("SUMMARY", Constraint::Fill(6)),
-    ];
+    let mut columns = EVENT_COLUMNS.to_vec();
+    // The sentence gets the room on a narrow screen.
+    columns.truncate(match list.width {
+        0..70 => 2,
+        70..110 => 3,
+        _ => EVENT_COLUMNS.len(),
+    });
     // Format only the lines that can be visible.
     let rows = lines.iter().take(model.selected + usize::from(list.height));
     let zone = model.zone.clone().unwrap_or(TimeZone::UTC);
@@ -128,42 +140,53 @@ fn draw_events(model: &Model, area: Rect, frame: &mut Frame<'_>) {
     }
 }
 
-fn line<'a>(line: &'a events::Line, zone: &TimeZone) -> Row<'a> {
+fn line(line: &events::Line, zone: &TimeZone) -> Cells {
     let event = match line {
         events::Line::Event(event) => event,
         events::Line::Skipped { from, to } => {
-            let sentence = format!("skipped frames {from} to {to}");
-            return Row::new(["…".into(), Cell::from(""), Cell::from(sentence)]).style(FAINT);
+            let sentence = format!("  skipped frames {from} to {to}");
+            return vec![cell("…", FAINT), cell(&sentence, FAINT)];
         }
     };
     let clock = match event.time {
         Some(time) => in_zone(time, zone).strftime("%T%.3f").to_string(),
         None => "–".to_owned(),
     };
-    let summary = match event.sentence.as_str() {
-        "" => payload_summary(&event.payload),
-        sentence => printable(sentence).into_owned(),
+    let (sign, style) = match event.severity {
+        Severity::Error => ("✗ ", Style::new().red().bold()),
+        Severity::Warning => ("! ", Style::new().yellow()),
+        Severity::Info => ("  ", PLAIN),
     };
-    let summary = match event.severity {
-        Severity::Error => Cell::from(format!("✗ {summary}")).red(),
-        Severity::Warning => Cell::from(format!("! {summary}")).yellow(),
-        Severity::Info => Cell::from(summary).style(FAINT),
-    };
-    Row::new([
-        Cell::from(clock).style(FAINT),
-        Cell::from(printable(&event.topic)).style(color(&event.topic)),
-        printable(&event.r#type).into(),
-        Cell::from(printable(&event.key)).bold(),
-        Cell::from(printable(&event.subject_node)).style(FAINT),
+    let mut summary = Line::styled(sign, style);
+    if event.sentence.is_empty() {
+        let name = format!("{} {}", event.r#type, event.key);
+        summary.push_span(printable(name.trim_end()).into_owned());
+        summary.push_span(Span::styled(payload_summary(&event.payload), FAINT));
+    } else {
+        summary.push_span(printable(&event.sentence).into_owned());
+    }
+    vec![
+        cell(&clock, FAINT),
         summary,
-    ])
+        cell(&event.topic, color(&event.topic)),
+        cell(&event.namespace, FAINT),
+        cell(&event.subject_node, FAINT),
+    ]
 }
 
-/// The payload on one line, or nothing if it is empty.
+/// A cell whose text has no effect on the terminal.
+fn cell(text: &str, style: impl Into<Style>) -> Line<'static> {
+    Line::styled(printable(text).into_owned(), style)
+}
+
+/// A space and the payload on one line, or nothing if it is empty.
 fn payload_summary(payload: &str) -> String {
     match payload {
         "null" | "{}" => String::new(),
-        payload => printable(&payload[..payload.floor_char_boundary(1000)]).into_owned(),
+        payload => format!(
+            " {}",
+            printable(&payload[..payload.floor_char_boundary(1000)])
+        ),
     }
 }
 
@@ -187,6 +210,17 @@ fn draw_detail(event: &DisplayedEvent, area: Rect, frame: &mut Frame<'_>) {
             0,
             Line::from(printable(&event.sentence).into_owned()).bold(),
         );
+    }
+    // If the pane is too small for all lines, the last ones matter.
+    let room = usize::from(area.height).saturating_sub(text.len() + 2) / event.output.len().max(1);
+    for output in &event.output {
+        text.push(Line::styled(printable(&output.name).into_owned(), FAINT));
+        let lines: Vec<&str> = output.text.lines().collect();
+        let last = &lines[lines.len().saturating_sub(room.saturating_sub(1).max(1))..];
+        let plain = last
+            .iter()
+            .map(|line| console::strip_ansi_codes(line).replace('\t', "    "));
+        text.extend(plain.map(|line| fit(cell(&format!("  {line}"), PLAIN), area.width)));
     }
     // A payload that was cut is no longer valid JSON, and shown unchanged.
     let payload = serde_json::from_str::<Value>(&event.payload);
@@ -213,7 +247,7 @@ fn draw_detail(event: &DisplayedEvent, area: Rect, frame: &mut Frame<'_>) {
 fn draw_table(
     model: &Model,
     columns: &[Column],
-    rows: Vec<Row<'_>>,
+    rows: Vec<Cells>,
     problem: Option<&str>,
     area: Rect,
     frame: &mut Frame<'_>,
@@ -233,7 +267,7 @@ fn draw_table(
         };
         let [line, rest] =
             Layout::vertical([Constraint::Length(1), Constraint::Min(0)]).areas(area);
-        frame.render_widget(Line::styled(sentence, FAINT), line);
+        frame.render_widget(fit(Line::styled(sentence, FAINT), line.width), line);
         if !rows.is_empty() {
             draw_table(model, columns, rows, None, rest, frame);
         }
@@ -242,7 +276,22 @@ fn draw_table(
     let heading = Row::new(columns.iter().map(|(name, _)| *name)).style(FAINT);
     let has_selection = model.view != View::Events || model.is_paused;
     let mut state = TableState::new().with_selected(has_selection.then_some(model.selected));
-    let table = Table::new(rows, columns.iter().map(|(_, width)| *width))
+    let layout = Layout::horizontal(columns.iter().map(|(_, width)| *width));
+    let widths: Vec<u16> = layout
+        .spacing(1)
+        .split(area)
+        .iter()
+        .map(|it| it.width)
+        .collect();
+    let fitted = |cells: Cells| {
+        Row::new(
+            cells
+                .into_iter()
+                .zip(&widths)
+                .map(|(it, width)| fit(it, *width)),
+        )
+    };
+    let table = Table::new(rows.into_iter().map(fitted), widths.iter().copied())
         .header(heading)
         .row_highlight_style(Style::new().reversed());
     frame.render_stateful_widget(table, area, &mut state);
@@ -268,43 +317,44 @@ impl Member {
     }
 }
 
-fn member(member: &Entry) -> Row<'static> {
+fn member(member: &Entry) -> Cells {
     let Member { status, addr, tags } = Member::of(member);
     let tags: Vec<String> = (tags.iter())
-        .map(|(tag, value)| format!("{}={}", printable(tag), printable(value)))
+        .map(|(tag, value)| format!("{tag}={value}"))
         .collect();
     let style = match status.as_str() {
         "alive" => Style::new().green(),
         "failed" => Style::new().red(),
         _ => FAINT,
     };
-    Row::new([
-        Cell::from(printable(&member.key).into_owned()).bold(),
-        Cell::from(printable(&status).into_owned()).style(style),
-        printable(&addr).into_owned().into(),
-        Cell::from(tags.join(" ")).style(FAINT),
-    ])
+    vec![
+        cell(&member.key, BOLD),
+        cell(&status, style),
+        cell(&addr, PLAIN),
+        cell(&tags.join(" "), FAINT),
+    ]
 }
 
-fn server(server: &Server, newest: u64) -> Row<'static> {
+fn server(server: &Server, newest: u64) -> Cells {
     let number = |value: Option<u64>| value.map_or("–".to_owned(), format_number);
     let role = match server.leader {
-        true => Cell::from("leader").green(),
-        false => printable(&server.role).into_owned().into(),
+        true => cell("leader", Style::new().green()),
+        false => cell(&server.role, PLAIN),
     };
-    Row::new([
-        Cell::from(printable(&server.name).into_owned()).bold(),
+    let contact = server.last_contact_ms.map(format_number);
+    vec![
+        cell(&server.name, BOLD),
         role,
         number(server.matched).into(),
         number(server.matched.map(|matched| newest - matched)).into(),
-        Cell::from(server.last_contact_ms.map_or("–".to_owned(), |millis| {
-            format!("{} ms", format_number(millis))
-        })),
-        Cell::from(printable(&server.http).into_owned()).style(FAINT),
-    ])
+        contact
+            .map_or("–".to_owned(), |millis| format!("{millis} ms"))
+            .into(),
+        cell(&server.http, FAINT),
+    ]
 }
 
-fn delivery(delivery: &DeliveryStatus) -> Row<'static> {
+fn delivery(delivery: &DeliveryStatus) -> Cells {
     let summary = &delivery.summary;
     let style = match summary.state {
         Known(WebhookState::Delivering) => Style::new().green(),
@@ -312,12 +362,12 @@ fn delivery(delivery: &DeliveryStatus) -> Row<'static> {
         _ => FAINT,
     };
     let error = delivery.last_error.as_ref().map_or("", |last| &last.error);
-    Row::new([
-        Cell::from(printable(&summary.name).into_owned()).bold(),
-        Cell::from(printable(&summary.state.to_string()).into_owned()).style(style),
+    vec![
+        cell(&summary.name, BOLD),
+        cell(&summary.state.to_string(), style),
         format_number(summary.index.get()).into(),
         format_lag(delivery).into(),
         format!("{}/s", format_number(delivery.rate.into())).into(),
-        printable(error).into_owned().into(),
-    ])
+        cell(error, PLAIN),
+    ]
 }
