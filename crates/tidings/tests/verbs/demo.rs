@@ -97,8 +97,7 @@ fn demo_refuses_every_timeline_that_is_not_new_and_its_own() {
     assert_eq!(data.path().read_dir().unwrap().count(), 0);
 
     let real = Agent::start(data.path());
-    let peer = real.listen_address("peer");
-    let joined = refusal(&[&DEMO[..], &["--join", &peer]].concat(), &[]);
+    let joined = refusal(&[&DEMO[..], &["--join", &real.address]].concat(), &[]);
     assert!(joined.contains("peers.join"), "{joined}");
     let relayed = refusal(&DEMO, &[("TIDINGS_RELAY_SERVERS", &real.address)]);
     assert!(relayed.contains("relay.servers"), "{relayed}");
