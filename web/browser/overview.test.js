@@ -105,8 +105,13 @@ test("the chart covers the whole history exactly, and selects a range by mouse a
 test("one error among thousands of events has a bar, is a latest failure, and is one click away", async () => {
   const many = numberedEvents("Haystack", 6000);
   many[2000] = { Topic: "Haystack", Type: "Lost", Key: "needle", Payload: { Severity: "error" } };
-  await publish(many);
-  const page = await openPage(browser, "/?topic=Haystack&span=1h");
+  const last = await publish(many);
+  const page = await openPage(browser, "/?topic=Nothing");
+  // The server reaches its time limit before it finds the error.
+  await page.route(/\/v1\/history\?(?!.*before=).*severity=error/, (route) =>
+    route.fulfill({ json: { From: last - 99, Frames: [], More: true } }),
+  );
+  await page.goto(`${agent}/?topic=Haystack&span=1h`);
   await isCounted(page, "6,000 events, 1 error, 0 warnings in the last 1h");
   const errors = chartOf(page).locator(".errors path");
   assert((await errors.boundingBox()).height > 20);
@@ -289,7 +294,10 @@ test("changes and alerts are on the chart also among only errors, and lead to th
   assert(Math.abs(minutes(span.width) - 12) < 0.5 && Math.abs(minutes(span.x - plot.x) - 36.5) < 1.5);
 
   const changes = chart.getByRole("toolbar", { name: "Changes" });
-  await changes.getByRole("button", { name: /^1 change, / }).hover();
+  await changes
+    .getByRole("button", { name: /^1 change, / })
+    .first()
+    .hover();
   await changes.getByRole("button", { name: /^Job web.*version 6/ }).click();
   await isOpen(page, /version 6/);
   const alerts = chart.getByRole("toolbar", { name: "Alerts" });
@@ -336,7 +344,7 @@ test("the chart, the facets and the failures have only what a token may read", a
     Events: [allocation("theirs", 1, "failed", "bank"), allocation("ours", 2, "failed", "shop")],
   });
   await send("PUT", "/v1/policies/shop", {
-    Rules: [{ Namespace: "shop", Topics: ["Allocation"], Permissions: ["read"] }],
+    Rules: [{ Namespace: "shop", Topic: "Allocation", Permissions: ["read"] }],
   });
   const { Secret } = await send("POST", "/v1/tokens", { Policies: ["shop"] });
   const page = await openPage(browser, "/", { at });

@@ -2,7 +2,7 @@ import type { JSX } from "preact";
 import { useCallback } from "preact/hooks";
 
 import type { Api } from "../api/api";
-import { eventRef, type Frame, headline } from "../api/event";
+import { eventRef, headline } from "../api/event";
 import { useRefreshed } from "../api/use-refreshed";
 import { EventButton } from "../controls/event-button";
 import type { Navigate } from "../navigation/route";
@@ -30,13 +30,12 @@ export function ChangeMarkers({ series, width, ...rest }: Props & { series: Seri
     const label = `${formatCounted(count, "change")}, ${formatRange(cell.fromMs, cell.untilMs)}`;
     return count > 0 ? [{ ...cell, count, label }] : [];
   });
-  const most = Math.max(...cells.map(({ count }) => count));
   return (
     <Strip<{ count: number }>
       name="Changes"
       period={series.period}
       cells={cells}
-      mark={({ count }) => <span class="marker" style={{ scale: `${0.45 + (0.55 * count) / most}` }} />}
+      mark={({ count }) => <span class="marker" style={{ scale: `${Math.min(1.2, 0.8 + 0.2 * Math.log10(count))}` }} />}
       details={(cell, close) => <ChangeList {...rest} cell={cell} close={close} />}
     />
   );
@@ -47,16 +46,12 @@ function ChangeList(props: Props & { cell: Cell & { count: number }; close: () =
   const { api, filter, navigate, cell, close } = props;
   const [from, until] = [cell.fromMs, cell.untilMs].map((ms) => new Date(ms).toISOString()) as [string, string];
   const load = useCallback(
-    (signal: AbortSignal) => {
-      const parameters = { since: from, until, limit: `${LISTED_MAX}`, summary: "true" };
-      return new FilteredEvents(api, changesOf(filter)).read<{ Frames: Frame[] }>("/v1/history", parameters, signal);
-    },
+    (signal: AbortSignal) =>
+      new FilteredEvents(api, changesOf(filter)).newest({ since: from, until }, LISTED_MAX, 1, signal),
     [api, filter, from, until],
   );
   const { body, problem } = useRefreshed(load, () => cell.count);
-  const changes = body?.Frames.flatMap((frame) => frame.Events)
-    .reverse()
-    .slice(0, LISTED_MAX);
+  const changes = body?.slice(0, LISTED_MAX);
   const go: Navigate = (to) => {
     close();
     navigate(to);

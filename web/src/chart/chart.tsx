@@ -18,7 +18,7 @@ import { formatRange, formatStep, timeTicks } from "./scale";
 import type { Series } from "./series";
 
 /** Room for one label of the time axis. */
-const LABEL_PX = 72;
+const LABEL_PX = 62;
 
 interface Props {
   api: Api;

@@ -9,6 +9,11 @@ const SPAN_MINUTES = { "5m": 5, "1h": 60, "6h": 360, "24h": 1440, "7d": 10_080 }
 /** The chart of a history that has just begun still covers this time. */
 const HISTORY_MS_MIN = 5 * MINUTE_MS;
 
+/** The index at which the history begins, and the frames that decide its time. The first ones are often the agent's own
+ * events, which imported events precede in time. */
+const START = "0";
+const START_FRAMES = 10;
+
 /** Limits of a question to the history, as its parameters. */
 export type Bounds = Partial<Record<"since" | "until" | "after" | "before", string>>;
 
@@ -67,7 +72,7 @@ export class Scope {
       const from = (await this.timeOf(range.from, signal)) ?? until;
       return [from, Math.max(from, until)];
     }
-    if (span === "all") return [Math.min((await this.timeOf("0", signal)) ?? until, until - HISTORY_MS_MIN), until];
+    if (span === "all") return [Math.min((await this.timeOf(START, signal)) ?? until, until - HISTORY_MS_MIN), until];
     const length = SPAN_MINUTES[span] * MINUTE_MS;
     const at = await this.timeOf(this.at, signal);
     const end = at === undefined || at >= until - length ? until : at + length / 2;
@@ -85,10 +90,15 @@ export class Scope {
     if (!isIndex(moment)) return Date.parse(moment) || undefined;
     if (!this.times.has(moment)) {
       const after = `${Math.max(0, Number(moment) - 1)}`;
-      const parameters = new URLSearchParams({ after, limit: "1", namespace: "*" });
+      const parameters = new URLSearchParams({
+        after,
+        limit: `${moment === START ? START_FRAMES : 1}`,
+        namespace: "*",
+        timeout: "1s",
+      });
       const { body } = await this.api.get<{ Frames: Frame[] }>("/v1/history", parameters, signal);
-      const event = body.Frames[0]?.Events[0];
-      if (event !== undefined) this.times.set(moment, Date.parse(event.Time));
+      const times = body.Frames.map(({ Events }) => Date.parse(Events[0]!.Time));
+      if (times.length > 0) this.times.set(moment, Math.min(...times));
     }
     return this.times.get(moment);
   }

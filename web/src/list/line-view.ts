@@ -11,7 +11,7 @@ import { findExcerpt, setMarkedText } from "./marks";
 const CELLS = ["sign", "summary", "run", "topic", "namespace", "node", "time"] as const;
 /** Characters of a sentence that a line has: more than a wide screen shows. */
 const SENTENCE_MAX = 400;
-/** The longest match that fits into the columns of topic and node at every width. */
+/** The longest match that fits into the column of the topic at every width. */
 const NARROW_MATCH_MAX = 10;
 
 /** The element of one line of the list. It is used again for other events while the user scrolls. Event data is always set
@@ -58,7 +58,7 @@ export class LineView {
     let text = shortenIds(headline(event, SENTENCE_MAX), patterns);
     for (const pattern of patterns) {
       const fits = (cell: string) => (cell.match(pattern)?.[0].length ?? Infinity) <= NARROW_MATCH_MAX;
-      const excerpt = text.search(pattern) >= 0 || fits(topic) || fits(node) ? undefined : findExcerpt(event, pattern);
+      const excerpt = text.search(pattern) >= 0 || fits(topic) ? undefined : findExcerpt(event, pattern);
       if (excerpt !== undefined) text += ` · ${excerpt}`;
     }
     setMarkedText(cells.summary, text, patterns);

@@ -31,6 +31,9 @@ test("long IDs are shortened, unless the search has found their end", () => {
     "alloc 0f6c1b2e, commit 49c162b6",
   );
   expect(shortenIds("179608330824709430812345678 deadbeef")).toBe("179608330824709430812345678 deadbeef");
+  const dispatched = "report/dispatch-1798303053-0cc62003";
+  expect(shortenIds(dispatched)).toBe("report/dispatch-…0cc62003");
+  expect(shortenIds(dispatched, patterns(dispatched))).toBe(dispatched);
   expect(shortenIds(ID, patterns("0f6c"))).toBe("0f6c1b2e");
   expect(shortenIds(ID, patterns("77aa"))).toBe(ID);
 });

@@ -1,4 +1,5 @@
 import type { Api } from "../api/api";
+import type { Frame, TimelineEvent } from "../api/event";
 import { type Filter, filterParameters } from "./filter";
 
 /** Requests the events that match a filter. */
@@ -21,5 +22,27 @@ export class FilteredEvents {
   /** Sends a request, and parses the response. */
   async read<T>(path: string, parameters: Record<string, string>, signal: AbortSignal): Promise<T> {
     return (await this.get(path, parameters, signal)).json();
+  }
+
+  /** The newest events, newest first, from at most `limit` frames. The server may end a page early, so this continues
+   * until it has `enough` events or has searched everything. */
+  async newest(
+    parameters: Record<string, string>,
+    limit: number,
+    enough: number,
+    signal: AbortSignal,
+  ): Promise<TimelineEvent[]> {
+    // A page has only one limit of indexes.
+    const { after = "0", ...rest } = parameters;
+    const events: TimelineEvent[] = [];
+    for (let hasMore = true; hasMore && events.length < enough; ) {
+      const query = { ...rest, limit: `${limit}`, timeout: "1s", summary: "true" };
+      const page = await this.read<{ Frames: Frame[]; From: number; More: boolean }>("/v1/history", query, signal);
+      const frames = page.Frames.filter(({ Index }) => Index > Number(after));
+      events.push(...frames.flatMap(({ Events }) => Events).reverse());
+      rest.before = `${page.From}`;
+      hasMore = page.More && page.From > Number(after) + 1;
+    }
+    return events;
   }
 }

@@ -2,7 +2,7 @@ import type { JSX } from "preact";
 import { useCallback } from "preact/hooks";
 
 import type { Api } from "../api/api";
-import { eventRef, type Frame, headline, type TimelineEvent } from "../api/event";
+import { eventRef, headline, type TimelineEvent } from "../api/event";
 import { useRefreshed } from "../api/use-refreshed";
 import type { Scope } from "../chart/scope";
 import { EventButton } from "../controls/event-button";
@@ -30,8 +30,10 @@ export function latestFailures(errors: TimelineEvent[]): TimelineEvent[] {
   const newest = new Map<string, TimelineEvent>();
   for (const event of errors.toSorted((one, other) => Date.parse(other.Time) - Date.parse(one.Time))) {
     const subject = (event.Summary?.Subject || event.Key).replace(/\[\d+\]$/, "");
-    const object = [event.Namespace, event.Topic, subject].join("\0");
-    if (!newest.has(object)) newest.set(object, event);
+    const object = [event.Namespace, subject].join("\0");
+    // The last lines of a task give way to its failure, which shows them when it is opened.
+    const known = newest.get(object);
+    if (!known || (known.Summary?.Output && !event.Summary?.Output)) newest.set(object, event);
   }
   return [...newest.values()].slice(0, FAILURES_MAX);
 }
@@ -46,12 +48,8 @@ function formatAge(time: string): string {
 export function Failures({ api, filter, scope, version, navigate }: Props): JSX.Element | null {
   const load = useCallback(
     async (signal: AbortSignal) => {
-      // A page of the history has only one limit of indexes.
-      const { after = "0", ...bounds } = await scope.bounds(Date.now(), signal);
-      const parameters = { ...bounds, severity: "error", limit: `${FRAMES}`, summary: "true" };
-      const page = await new FilteredEvents(api, filter).read<{ Frames: Frame[] }>("/v1/history", parameters, signal);
-      const frames = page.Frames.filter(({ Index }) => Index > Number(after));
-      return latestFailures(frames.flatMap(({ Events }) => Events).reverse());
+      const parameters = { ...(await scope.bounds(Date.now(), signal)), severity: "error" };
+      return latestFailures(await new FilteredEvents(api, filter).newest(parameters, FRAMES, FAILURES_MAX, signal));
     },
     [api, filter, scope],
   );
