@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use fixedbitset::FixedBitSet;
 use foldhash::fast::RandomState;
-use tidings_event::{GroupField, Index};
+use tidings_event::{Condition, GroupField, Index, Needle};
 
 use super::table::{Grouping, Steps, Table};
 use crate::index::{Chunk, Column, FrameColumn, PartReader, Plan, Shape, Unusable};
@@ -46,14 +46,27 @@ impl ColumnCount {
                 GroupField::Severity | GroupField::Node | GroupField::Change
             )
         };
-        let has_values = grouping.by.iter().all(is_in_columns)
+        let has_values = grouping
+            .by
+            .iter()
+            .all(|it| is_in_columns(it) || presence_of(it).is_some())
             && (!grouping.by.iter().any(needs_rules) || part.has_rules(plan.rules())?);
         if !has_values {
             return Ok((None, part.possible_frames(plan, frames)?));
         }
-        let Some(selection) = part.select(plan, frames)? else {
+        let Some(mut selection) = part.select(plan, frames)? else {
             return Ok((None, Vec::new()));
         };
+        // Only events that can have a field of the payload are read. The others count as null.
+        let presences: Vec<_> = grouping.by.iter().filter_map(presence_of).collect();
+        if !presences.is_empty() {
+            let mut plan = plan.clone();
+            plan.require(Condition::Any(presences));
+            if let Some(with_field) = part.select(&plan, frames)? {
+                selection.uncertain.union_with(&with_field.certain);
+                selection.uncertain.union_with(&with_field.uncertain);
+            }
+        }
         let frames = part.frames()?;
         let to_read = frames.frames_of(&selection.uncertain);
         let mut events = selection.certain;
@@ -90,7 +103,7 @@ impl ColumnCount {
             let texts = grouping.by.iter().map(|field| text_of(shape, field));
             let kind = known.entry(texts.collect()).or_insert_with_key(|texts| {
                 let value = |(field, text): (&GroupField, &&str)| match field {
-                    GroupField::Change => text.as_bytes().to_vec(),
+                    GroupField::Change | GroupField::Payload(_) => text.as_bytes().to_vec(),
                     _ => json_of(text),
                 };
                 self.kinds
@@ -181,6 +194,18 @@ pub(super) fn is_in_columns(field: &GroupField) -> bool {
     )
 }
 
+/// What an event needs to have a field of the payload: the names with which its path begins. `None` for other fields.
+fn presence_of(field: &GroupField) -> Option<Condition> {
+    let GroupField::Payload(path) = field else {
+        return None;
+    };
+    let path = path.to_string();
+    let names = path.split('[').next()?.split('.').skip(1);
+    Some(Condition::All(
+        names.map(|it| Condition::Text(Needle::whole(it))).collect(),
+    ))
+}
+
 fn text_of<'a>(shape: &'a Shape, field: &GroupField) -> &'a str {
     match field {
         GroupField::Namespace => &shape.namespace,
@@ -190,6 +215,7 @@ fn text_of<'a>(shape: &'a Shape, field: &GroupField) -> &'a str {
         GroupField::Severity => shape.severity().as_str(),
         GroupField::Change if shape.is_change() => "true",
         GroupField::Change => "false",
+        GroupField::Payload(_) => "null",
         _ => "",
     }
 }

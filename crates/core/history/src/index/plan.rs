@@ -8,6 +8,7 @@ use super::shapes::Shape;
 use crate::question::Question;
 
 /// The conditions of a question.
+#[derive(Clone)]
 pub(crate) struct Plan<'a> {
     pub(super) filter: &'a Filter,
     /// On namespace, topic and keys.

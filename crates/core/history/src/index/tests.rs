@@ -263,6 +263,8 @@ fn questions_read_only_the_frames_that_can_match() {
     assert_eq!(indexed.find(&of_key("*:absent")), (vec![], 0));
     let (cells, _) = indexed.counted(&search(""), &by(&["namespace", "node"]), Duration::MAX);
     assert_eq!(cells.into_values().collect::<Vec<_>>(), [1_000, 1_000]);
+    let (cells, _) = indexed.counted(&search(""), &by(&["Payload.absent"]), Duration::MAX);
+    assert_eq!(cells[&("null".to_owned(), None)], 2_000);
     assert_eq!(indexed.history.take_read_frames(), 0);
 }
 

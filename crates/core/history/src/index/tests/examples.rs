@@ -303,6 +303,8 @@ pub(super) fn grouping() -> impl Strategy<Value = Grouping> {
             "change",
             "key",
             "Payload.size",
+            "Payload.Allocation.Name",
+            "Payload[\"text\"]",
         ][..],
     );
     let by = prop::collection::vec(fields.prop_map(|field| field.parse().unwrap()), 0..3);
