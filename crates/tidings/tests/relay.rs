@@ -285,6 +285,13 @@ fn diff_and_earlier_state_work_through_a_relay() {
         text.contains("~ MemoryMB: 512 → 1.10\nHidden: 1 change"),
         "{text}"
     );
+    for subject in [
+        "Job:web",
+        &json(&["state", "get", "Job", "web"])["ModifyIndex"].to_string(),
+    ] {
+        let text = relay.ok(&["explain", subject]);
+        assert!(text.contains("~ MemoryMB: 512 → 1.1"), "{text}");
+    }
     let line = relay.ok(&["diff", "Job:web", "--from", &time, "--output", "json"]);
     assert!(
         line.contains(r#""Old":512,"New":1.10}],"Hidden":0"#),

@@ -50,8 +50,14 @@ fn prepare(server: &Agent, token: &str, path: &str) -> Result<String> {
         let path = path.replace("{topic}", "S").replace(['{', '}'], "");
         format!("{path}?namespace=a&per_page=1")
     };
-    if path == "/v1/history/diff" {
-        return Ok(format!("{path}?namespace=a&topic=S:one"));
+    match path.strip_prefix("/v1/history/") {
+        Some("diff" | "object") => return Ok(format!("{path}?namespace=a&topic=S:one")),
+        Some("facets") => return Ok(format!("{path}?namespace=a&topic=S&by=key")),
+        Some("event" | "changes") => {
+            let entry = manage(server, "GET", "/v1/state/S/two?namespace=a", &Value::Null)?;
+            return Ok(format!("{path}?index={}", entry["ModifyIndex"]));
+        }
+        _ => {}
     }
     if path == "/v1/tokens/{accessor}" {
         let created = create_token(server, &json!({ "Policies": ["team"] }))?;

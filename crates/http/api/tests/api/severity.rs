@@ -35,7 +35,7 @@ async fn cluster() -> Server {
 
 fn summary_of_failure() -> Value {
     json!({ "Sentence": "Allocation web.app[0]: failed · on w1", "Title": "Allocation web.app[0]: failed",
-        "Details": ["on w1"], "Severity": "error", "Subject": "web.app[0]", "Node": "w1" })
+        "Details": ["on w1"], "Severity": "error", "Subject": "web.app[0]", "Node": "w1", "Change": true })
 }
 
 async fn put(server: &Server, target: &str, body: &Value) -> Response {

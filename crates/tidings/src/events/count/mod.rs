@@ -26,7 +26,7 @@ pub struct CountArgs {
     #[command(flatten)]
     pub selection: SelectionArgs,
     /// Group by these fields, with commas between them: topic, type, namespace, key, subject, node, severity, source,
-    /// sender, publisher, or a field of the payload such as Payload.Allocation.JobID
+    /// sender, publisher, change, or a field of the payload such as Payload.Allocation.JobID
     #[arg(long, value_name = "FIELDS")]
     pub by: Vec<String>,
     /// Count in steps of this length, such as 5m, 1h or 1d; one of them begins at local midnight
