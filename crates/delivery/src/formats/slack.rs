@@ -23,7 +23,7 @@ const DETAIL_CHARS_MAX: usize = 400;
 /// Limit of all details of a sentence. Mattermost splits messages after 16,383 characters.
 const DETAILS_BYTES_MAX: usize = 12_000;
 /// Limit of a program's output in a message. Slack splits messages after 4,000 characters, also within a block of code.
-const OUTPUT_BYTES_MAX: usize = 3_000;
+const CODE_BYTES_MAX: usize = 3_000;
 
 /// Encodes events as chat messages.
 pub(super) struct ChatEncoder {
@@ -97,7 +97,7 @@ fn text(event: &EventView<'_>, rules: &Rules, markup: Markup) -> String {
     let mut text = format!("{label}{}", description(event, rules, markup));
     let outputs = rules.describe(event).output;
     for output in &outputs {
-        let lines = markup.code_block(&output.text, OUTPUT_BYTES_MAX / outputs.len());
+        let lines = markup.code_block(&output.text, CODE_BYTES_MAX / outputs.len());
         let _ = write!(text, "\n{}:\n{lines}", markup.escaped(&output.name));
     }
     text
