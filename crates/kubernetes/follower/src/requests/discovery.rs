@@ -10,6 +10,7 @@ use tidings_source::{ALL, Kind as _};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
+use tracing::info;
 
 use super::watch_task::{RETRY_DELAY, WatchTask};
 use crate::config::KubernetesConfig;
@@ -27,6 +28,11 @@ pub(super) async fn follow_kinds(
     updates: mpsc::Sender<Update>,
 ) -> Option<()> {
     let address = client.address().to_owned();
+    info!(
+        address,
+        context = client.context(),
+        "connecting to Kubernetes"
+    );
     updates.send(Update::Started { address }).await.ok()?;
     let mut unknown = config.kind_names();
     let mut topics = BTreeSet::new();

@@ -26,9 +26,14 @@ pub(super) enum Notice {
 
 /// Sets the first values of the fields that only Kubernetes has.
 pub(crate) fn describe(status: &mut FollowerStatus) {
-    status.set_detail("Watches", 0);
+    show_no_watches(status);
     status.set_detail("ClusterUid", Value::Null);
     status.set_detail("Noticed", Value::Null);
+}
+
+pub(super) fn show_no_watches(status: &mut FollowerStatus) {
+    status.set_detail("Watches", 0);
+    status.unstreamed.clear();
 }
 
 pub(super) fn notice(

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use tidings_event::Timestamp;
 use tidings_source::{
     ALL, Change, Continuity, Differences, FollowerState, Gap, GapReason, Listing, MissedObject,
-    ObjectState, Part, Tracker, WatchState,
+    ObjectState, Part, SharedStatus, Tracker, WatchState,
 };
 use tidings_timeline::StateView;
 use tokio::sync::mpsc;
@@ -56,6 +56,7 @@ pub(crate) struct KubernetesTracker {
     reset: Option<Reset>,
     /// The time of the latest update or tick.
     now: Timestamp,
+    status: SharedStatus,
 }
 
 struct Reset {
@@ -248,6 +249,13 @@ impl KubernetesTracker {
     }
 }
 
+/// Its watches end with it.
+impl Drop for KubernetesTracker {
+    fn drop(&mut self) {
+        self.status.update(health::show_no_watches);
+    }
+}
+
 impl Tracker<Kubernetes> for KubernetesTracker {
     type Update = Update;
 
@@ -262,6 +270,7 @@ impl Tracker<Kubernetes> for KubernetesTracker {
             are_permissions_changed: false,
             reset: None,
             now: Timestamp::default(),
+            status: follower.status.clone(),
         }
     }
 
