@@ -86,10 +86,15 @@ fn in_shell(path: &Path) -> String {
 }
 
 /// The addresses of the agent, the variables that its clients need, and with `--dev` commands to try.
-pub fn render(agent: &Agent, dev: bool, protection: &Protection) -> String {
+pub fn render(
+    agent: &Agent,
+    dev: bool,
+    follows_kubernetes: bool,
+    protection: &Protection,
+) -> String {
     let listening = agent.listening();
     if dev {
-        return render_dev(agent, protection);
+        return render_dev(agent, follows_kubernetes, protection);
     }
     let url = listening.url();
     let data_dir = agent.data_dir().display();
@@ -115,7 +120,7 @@ pub fn render(agent: &Agent, dev: bool, protection: &Protection) -> String {
     text
 }
 
-fn render_dev(agent: &Agent, protection: &Protection) -> String {
+fn render_dev(agent: &Agent, follows_kubernetes: bool, protection: &Protection) -> String {
     let listening = agent.listening();
     let url = listening.url();
     let data_dir = agent.data_dir().display();
@@ -176,6 +181,12 @@ fn render_dev(agent: &Agent, protection: &Protection) -> String {
     } else {
         ""
     };
+    // Few objects of a cluster are in the namespace `default`.
+    let namespace = if follows_kubernetes {
+        " --namespace '*'"
+    } else {
+        ""
+    };
     let role = match agent.stores_timeline() {
         true => "development server",
         false => "development relay, which uses the servers of its pool,",
@@ -194,7 +205,7 @@ fn render_dev(agent: &Agent, protection: &Protection) -> String {
          Try these commands in another terminal:\n\
          \n\
          {variables}\
-         \x20 {client} stream\n\
+         \x20 {client} stream{namespace}\n\
          \x20 {client} publish Deploy Started --key web --payload '{{\"version\":7}}'\n\
          {emit}\
          \x20 {client} status\n\

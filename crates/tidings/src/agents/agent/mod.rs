@@ -216,11 +216,17 @@ async fn serve(
     let reload = reloads(layers).context("cannot install signal handlers")?;
     let mut shutdown = std::pin::pin!(stop.stop());
     let protection = Protection::new(&loaded.config.http);
+    let follows_kubernetes = loaded.config.kubernetes.enabled == Some(true);
     let agent = tokio::select! {
         agent = Agent::start_with_logging(loaded.config, Some(logging)) => agent?,
         () = &mut shutdown => return Ok(()),
     };
-    write_stdout(&banner::render(&agent, dev, &protection));
+    write_stdout(&banner::render(
+        &agent,
+        dev,
+        follows_kubernetes,
+        &protection,
+    ));
     #[cfg(target_os = "linux")]
     crate::process::program_memory::keep_returning();
     let mut progress = std::pin::pin!(agent.startup_progress().fuse());
