@@ -113,6 +113,25 @@ impl<M: Model> Change<M> {
         !self.is_bookmark() && !matches!(self.object, ObjectState::Occurred { .. })
     }
 
+    /// The payload that it writes to its entry.
+    pub(crate) fn written_payload(&self) -> Option<&str> {
+        match &self.object {
+            ObjectState::Exists(payload) => std::str::from_utf8(payload).ok(),
+            _ => None,
+        }
+    }
+
+    /// Makes it an event that leaves its entry unchanged, because that has a later version.
+    pub(crate) fn supersede(&mut self) {
+        if let ObjectState::Exists(payload) = &self.object {
+            let payload = payload.clone();
+            self.object = ObjectState::Occurred {
+                payload,
+                time: None,
+            };
+        }
+    }
+
     /// When the change happened, if the object has that time. `previous` is the previous known version.
     pub fn time(&self, previous: Option<&M::Version>) -> Option<Timestamp> {
         let (ObjectState::Exists(payload), None) = (&self.object, self.undone) else {

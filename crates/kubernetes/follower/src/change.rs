@@ -6,7 +6,6 @@ use tidings_source::{Change, ObjectState, Scope};
 use crate::kind::{DELETED, ObjectKind};
 use crate::model::Kubernetes;
 use crate::payload::event_type::event_type;
-use crate::payload::json::Json;
 use crate::payload::lineage::Lineage;
 use crate::payload::record::Record;
 
@@ -86,17 +85,19 @@ pub(crate) fn to_change(
     }
 }
 
-/// Sets the type of a change by comparing it with the stored payload of its object. Returns false if only noise changed.
-pub(crate) fn refine(change: &mut Change<Kubernetes>, previous: Option<&str>) -> bool {
+/// Sets the type of a change by comparing it with the previous digest and payload of its object. Returns false if only
+/// noise changed.
+pub(crate) fn refine(change: &mut Change<Kubernetes>, previous: Option<(&String, &str)>) -> bool {
     let ObjectState::Exists(payload) = &change.object else {
         return true;
     };
-    if previous.is_some_and(|it| Json(it).get("OriginDigest").is(&change.version)) {
+    if previous.is_some_and(|(digest, _)| *digest == change.version) {
         return false;
     }
     if change.event_type != LISTED {
         let payload = std::str::from_utf8(payload).unwrap_or_default();
-        change.event_type = event_type(&change.topic, previous, payload).to_owned();
+        change.event_type =
+            event_type(&change.topic, previous.map(|(_, it)| it), payload).to_owned();
     }
     true
 }

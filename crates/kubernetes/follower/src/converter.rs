@@ -19,8 +19,8 @@ use crate::payload::reducer::Reducer;
 #[derive(Debug)]
 pub struct Converter {
     reducer: Reducer,
-    /// The latest payload of each object that exists.
-    payloads: HashMap<ObjectName, String>,
+    /// The latest digest and payload of each object that exists.
+    payloads: HashMap<ObjectName, (String, String)>,
 }
 
 /// An event with the `Source` `kubernetes`.
@@ -98,7 +98,11 @@ impl Converter {
             change.namespace.clone(),
             change.key.clone(),
         );
-        refine(&mut change, self.payloads.get(&name).map(String::as_str)).then_some(())?;
+        let previous = self
+            .payloads
+            .get(&name)
+            .map(|(digest, it)| (digest, it.as_str()));
+        refine(&mut change, previous).then_some(())?;
         let (effect, fields) = match &change.object {
             ObjectState::Exists(payload) => (Effect::Put, payload),
             ObjectState::Deleted(payload) => (Effect::Delete, payload),
@@ -112,7 +116,9 @@ impl Converter {
             change.version
         );
         match effect {
-            Effect::Put => self.payloads.insert(name, payload.clone()),
+            Effect::Put => self
+                .payloads
+                .insert(name, (change.version.clone(), payload.clone())),
             Effect::Delete | Effect::Publish => self.payloads.remove(&name),
         };
         Some(ConvertedEvent {
@@ -134,7 +140,7 @@ impl Converter {
                 object.name.clone(),
             )
         };
-        let payload = [namespace, ""]
+        let (_, payload) = [namespace, ""]
             .into_iter()
             .find_map(|it| self.payloads.get(&name(it)))?;
         Some(Arc::new(Lineage::of_payload(payload)))

@@ -2,26 +2,25 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tidings_event::{EventError, EventView, FrameView, Index, Limits, Timestamp};
-use tidings_timeline::{
-    CommandGroup, Entry, EntryChange, Outcome, RecordChange, Rejection, Stamper, StateView,
-};
+use tidings_event::{Limits, Timestamp};
+use tidings_timeline::{CommandGroup, Outcome, RecordChange, Rejection, Stamper, StateView};
 use tracing::warn;
 
-use crate::change::{Change, ObjectState};
+use crate::change::{Change, ObjectName, ObjectState};
 use crate::cursor::Cursor;
 use crate::gap::Gap;
 use crate::listing::{Listing, MissedObject};
 use crate::model::{Kind, Model, Version};
-use crate::origin::Origin;
 use crate::scope::Scope;
 use crate::status::SharedStatus;
 
+mod commands;
 mod comparison;
 mod queue;
 mod state;
 mod tracker;
 
+use commands::Commands;
 pub use state::FollowerState;
 pub use tracker::{Continuity, Differences, KnownChange, Tracker, WatchState};
 
@@ -216,20 +215,16 @@ impl<M: Model, T: Tracker<M>> Follower<M, T> {
             (false, true) => 0,
             (false, false) => self.unread_index.unwrap_or(u64::MAX),
         };
-        // A group changes each entry once: a command is conditional on the entry's current version.
-        let mut names = BTreeSet::new();
-        let mut changes = Vec::new();
-        while let Some(mut change) = self.state.queue.pop_if(|it| {
-            let has_room = group.len() < CHANGES_MAX && group.bytes_len() < GROUP_BYTES_MAX;
-            // A bookmark is stored together with the change before it, also in a full group.
-            it.index().unwrap_or(0) < end
-                && (it.is_bookmark()
-                    || (has_room && (!it.changes_entry() || names.insert(it.name()))))
-        }) {
-            let has_command =
-                !change.is_bookmark() && self.push(&mut change, state, stamper, limits, &mut group);
-            changes.push((change, has_command));
-        }
+        let mut commands = Commands {
+            group,
+            state,
+            stamper,
+            limits,
+        };
+        let changes = self.push_changes(end, &mut commands);
+        let Commands {
+            mut group, stamper, ..
+        } = commands;
         let is_unsaved = std::mem::take(&mut self.state.is_cursor_unsaved) || proposal.has_record;
         // Changes without a command still move the cursor, and return the caller here for the next ones.
         let has_more = !self.state.queue.is_empty();
@@ -241,6 +236,47 @@ impl<M: Model, T: Tracker<M>> Follower<M, T> {
         self.push_records(&mut proposal, stamper.time(), &mut group);
         self.proposal = Some(proposal);
         Some(group)
+    }
+
+    /// Adds the queued changes before the index `end`, as many as fit. Returns them, and whether each has a command.
+    ///
+    /// A command is conditional on the entry's current version, so a second change of an entry ends the group. Only a
+    /// streamed change with an opaque version may follow a write: such upstreams change one object in quick succession.
+    fn push_changes(&mut self, end: u64, commands: &mut Commands<'_>) -> Vec<(Change<M>, bool)> {
+        let mut changes: Vec<(Change<M>, bool)> = Vec::new();
+        // For each entry, the position in `changes` of its latest command.
+        let mut latest = BTreeMap::<ObjectName, Option<usize>>::new();
+        loop {
+            let group = &commands.group;
+            let has_room = group.len() < CHANGES_MAX && group.bytes_len() < GROUP_BYTES_MAX;
+            let fits = |change: &Change<M>| match latest.get(&change.name()) {
+                Some(earlier) if change.changes_entry() => {
+                    let is_written =
+                        |at: usize| matches!(changes[at].0.object, ObjectState::Exists(_));
+                    change.position.is_some()
+                        && change.index().is_none()
+                        && earlier.is_none_or(is_written)
+                }
+                _ => true,
+            };
+            // A bookmark is stored together with the change before it, also in a full group.
+            let is_next = |it: &Change<M>| {
+                it.index().unwrap_or(0) < end && (it.is_bookmark() || (has_room && fits(it)))
+            };
+            let Some(mut change) = self.state.queue.pop_if(is_next) else {
+                return changes;
+            };
+            let slot = change
+                .changes_entry()
+                .then(|| latest.entry(change.name()).or_default());
+            let earlier = slot.as_ref().and_then(|at| Some(&changes[(**at)?].0));
+            let has_command = !change.is_bookmark()
+                && commands.push(&mut change, earlier, &mut self.state, &mut self.tracker);
+            if let Some(slot) = slot.filter(|_| has_command) {
+                *slot = Some(changes.len());
+            }
+            changes.push((change, has_command));
+        }
     }
 
     /// Adds the commands that store the position after the proposed changes.
@@ -278,71 +314,6 @@ impl<M: Model, T: Tracker<M>> Follower<M, T> {
         put(self.state.scope.cursor_record(M::ID), T::encode(cursor));
     }
 
-    /// Adds the command for a change, unless the timeline has the change already. Returns whether it did.
-    fn push(
-        &mut self,
-        change: &mut Change<M>,
-        state: &StateView,
-        stamper: &mut Stamper,
-        limits: &Limits,
-        group: &mut CommandGroup,
-    ) -> bool {
-        let follower = &mut self.state;
-        let entry = state.entry(&change.topic, &change.namespace, &change.key);
-        let entry = entry.filter(|_| change.changes_entry()).map(|it| &**it);
-        let line = entry.map(Entry::line);
-        let frame = line.as_ref().and_then(|line| FrameView::parse(line).ok());
-        let previous = frame.as_ref().and_then(|frame| frame.events().first());
-        let is_current =
-            entry.is_some_and(|it| it.modify_index.get() > follower.cursor.reset_index);
-        let known = previous.filter(|_| is_current).and_then(Origin::of_event);
-        let replaces = change.undone.is_some() && change.undone == entry.map(|it| it.modify_index);
-        if !replaces && follower.is_known(change, entry.is_some(), known.as_ref()) {
-            follower.status.update(|it| it.repeated += 1);
-            if let Some(known) = &known {
-                (self.tracker).on_dropped(follower, change, known, stamper.time());
-            }
-            return false;
-        }
-        let payload = known.as_ref().and(previous).map(EventView::payload);
-        if !self.tracker.refine(change, payload) {
-            follower.status.update(|it| it.repeated += 1);
-            return false;
-        }
-        let time = match (&change.object, &change.position) {
-            (ObjectState::Occurred { time, .. }, _) => *time,
-            (_, Some(_)) => None,
-            (_, None) => change.time(known.as_ref().map(|known| &known.version)),
-        };
-        // The upstream's clock may be ahead.
-        let time = time.filter(|time| *time < stamper.time());
-        let pushed = push_change(change, time, previous, stamper, limits, group);
-        let pushed = match pushed {
-            Err(EventError::EventTooLarge { bytes, limit }) => {
-                warn!(
-                    topic = change.topic,
-                    key = change.key,
-                    bytes,
-                    limit,
-                    "a {} object exceeds the size limit for events; its event is stored without the object",
-                    M::NAME
-                );
-                follower.status.update(|it| it.too_large += 1);
-                let short = change.without_object(bytes);
-                push_change(&short, time, previous, stamper, limits, group)
-            }
-            pushed => pushed,
-        };
-        match pushed {
-            Ok(()) => true,
-            Err(error) => {
-                warn!(topic = change.topic, key = change.key, %error, "cannot store an event of {} on the timeline", M::NAME);
-                follower.status.update(|it| it.rejected += 1);
-                false
-            }
-        }
-    }
-
     /// Handles the outcomes of the last proposal, one for each command. `None` if it was not applied.
     pub fn complete_proposal(&mut self, outcomes: Option<Vec<Outcome>>) {
         let Some(proposal) = self.proposal.take() else {
@@ -372,7 +343,7 @@ impl<M: Model, T: Tracker<M>> Follower<M, T> {
             follower.status.update(|it| it.gaps += 1);
         }
         follower.cursor.time = follower.cursor.time.max(proposal.time);
-        let mut retried = Vec::new();
+        let mut retried: Vec<(Change<M>, bool)> = Vec::new();
         for (change, has_command) in changes {
             if let Some(position) = &change.position {
                 self.tracker.advance(&mut follower.cursor.stored, position);
@@ -386,6 +357,13 @@ impl<M: Model, T: Tracker<M>> Follower<M, T> {
                 }
                 Some(Outcome::Rejected(_)) => follower.status.update(|it| it.repeated += 1),
                 Some(_) => {
+                    // A client has written the entry just before this group, which rejected only its first change.
+                    for (earlier, _) in retried
+                        .iter_mut()
+                        .filter(|(it, _)| it.name() == change.name())
+                    {
+                        earlier.supersede();
+                    }
                     follower.status.update(|it| match change.position {
                         Some(_) => it.recorded += 1,
                         None => it.reconciled += 1,
@@ -397,33 +375,5 @@ impl<M: Model, T: Tracker<M>> Follower<M, T> {
         }
         follower.requeue(retried);
         (follower.status).update(|it| T::show_progress(&follower.cursor.stored, it));
-    }
-}
-
-fn push_change<M: Model>(
-    change: &Change<M>,
-    time: Option<Timestamp>,
-    previous: Option<&EventView<'_>>,
-    stamper: &mut Stamper,
-    limits: &Limits,
-    group: &mut CommandGroup,
-) -> Result<(), EventError> {
-    let Some(mut event) = change.to_event(previous) else {
-        return Err(EventError::NoEvents);
-    };
-    event.time = time;
-    let is_unknown_deletion =
-        previous.is_none() && matches!(change.object, ObjectState::Deleted(_));
-    if event.key.is_empty() || is_unknown_deletion || !change.changes_entry() {
-        // There is no entry to change, but the timeline must have the event.
-        return group.publish(&[event], stamper, limits);
-    }
-    let entry_change = EntryChange {
-        cas: Some(previous.map_or(Index::ZERO, EventView::index)),
-        event: &event,
-    };
-    match change.object {
-        ObjectState::Exists(_) => group.put_entry(entry_change, stamper, limits),
-        _ => group.delete_entry(entry_change, stamper, limits),
     }
 }

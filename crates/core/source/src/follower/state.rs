@@ -109,7 +109,7 @@ impl<M: Model> FollowerState<M> {
     pub fn report(&mut self, gap: Gap) {
         warn!(
             reason = ?gap.reason,
-            from_index = gap.from_index,
+            from_index = (gap.from_index > 0).then_some(gap.from_index),
             to_index = gap.to_index,
             "events of {} may have been missed; storing the current objects instead",
             M::NAME

@@ -31,9 +31,9 @@ pub trait Tracker<M: Model>: Send + Sync + Sized + 'static {
     /// none is pending.
     fn on_tick(&mut self, _follower: &mut FollowerState<M>, _state: &StateView, _now: Timestamp) {}
 
-    /// Completes a change just before it is proposed, such as with a type that depends on `previous`, the payload of its
-    /// entry. Returns whether to store it. Runs again if the proposal fails.
-    fn refine(&mut self, _change: &mut Change<M>, _previous: Option<&str>) -> bool {
+    /// Completes a change just before it is proposed, such as with a type that depends on `previous`: the version and the
+    /// payload of its entry. Returns whether to store it. Runs again if the proposal fails.
+    fn refine(&mut self, _change: &mut Change<M>, _previous: Option<(&M::Version, &str)>) -> bool {
         true
     }
 

@@ -201,8 +201,11 @@ async fn lists_are_compared_while_another_kind_changes_without_a_pause() {
     server.change(|it| it.forbidden_kind = "Job");
     let follower = timeline.follow(&server.instances(OFTEN)).await;
     until("a watch of the other kind", || {
-        // Each change of one object needs a proposal of its own, so the queue is never empty.
-        (0..50).for_each(|number| server.put("default", "busy", number));
+        // An object that returns after its deletion needs a new proposal, so the queue is never empty.
+        for number in 0..50 {
+            server.put("default", "busy", number);
+            server.delete("default", "busy");
+        }
         let status = follower.status().read();
         if status.recorded > 0 {
             server.change(|it| it.forbidden_kind = "");
@@ -210,6 +213,22 @@ async fn lists_are_compared_while_another_kind_changes_without_a_pause() {
         status.streams == 2
     })
     .await;
+}
+
+#[tokio::test]
+async fn changes_of_one_object_share_proposals() {
+    let (server, timeline) = (ApiServer::default(), Timeline::open().await);
+    let follower = server.lead(&timeline).await;
+    let before = timeline.replica.state().records_version();
+    (1..=200).for_each(|number| server.put("default", "busy", number));
+    server.delete("default", "busy");
+    until("the changes", || follower.status().read().recorded == 201).await;
+    let events = timeline.events().await;
+    let numbers: Vec<_> = events.iter().filter_map(ApiServer::number).collect();
+    assert_eq!(numbers, (1..=200).chain([200]).collect::<Vec<_>>());
+    let state = timeline.replica.state();
+    assert_eq!(state.entries_len(), 0);
+    assert!(state.records_version() - before < 50);
 }
 
 #[tokio::test]

@@ -42,7 +42,8 @@ pub(crate) fn event_type(topic: &str, previous: Option<&str>, current: &str) -> 
     // Controllers write annotations and finalizers, so of `metadata` only the labels count.
     if differ_except(objects, &["metadata", "spec", "status"])
         || differ(objects.map(|it| it.get("metadata")), "labels")
-        || differ_except(specs, &["replicas"])
+        || differ_except(specs, &["replicas", "taints"])
+        || !chosen_taints(specs[0]).eq(chosen_taints(specs[1]))
     {
         return "Changed";
     }
@@ -82,6 +83,13 @@ fn new_failure(previous: Json<'_>, current: Json<'_>) -> Option<&'static str> {
         .iter()
         .filter(|it| !known.iter().any(|known| known.is_same(it)));
     new.map(|it| it.kind).min().map(|kind| kind.event_type())
+}
+
+/// The taints of a node, without those that Kubernetes derives from its conditions.
+fn chosen_taints(spec: Json<'_>) -> impl Iterator<Item = Json<'_>> {
+    spec.get("taints")
+        .items()
+        .filter(|it| !it.get("key").text().starts_with("node.kubernetes.io/"))
 }
 
 fn differ([one, other]: [Json<'_>; 2], field: &str) -> bool {

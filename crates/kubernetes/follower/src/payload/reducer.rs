@@ -30,6 +30,10 @@ const OMITTED_ANNOTATIONS: [&str; 4] = [
     "control-plane.alpha.kubernetes.io/leader",
 ];
 
+/// The controller changes this annotation of a Deployment just after each rollout begins. It would be the latest
+/// difference, instead of the image. The ReplicaSets have it too.
+const REVISION: &str = "deployment.kubernetes.io/revision";
+
 /// A value without any of these texts has no field that [`Writer::push_field`] changes, and is copied as a whole.
 static MARKERS: LazyLock<Vec<Finder<'static>>> = LazyLock::new(|| {
     let markers = ["nv\"", "nvVars\"", "httpHeaders", "annotations"];
@@ -62,7 +66,7 @@ pub(super) struct Reduced {
 struct Writer<'a> {
     reducer: &'a Reducer,
     namespace: &'a str,
-    is_secret: bool,
+    topic: &'a str,
     out: Vec<u8>,
     is_cut: bool,
 }
@@ -80,12 +84,13 @@ impl Reducer {
     /// `object` must be valid JSON. The result is the same for a line of a watch and for an item of a list, which lacks
     /// `kind` and `apiVersion`.
     pub(super) fn reduce(&self, kind: &ObjectKind, namespace: &str, object: Json<'_>) -> Reduced {
-        let is_secret = &*kind.topic == "KubeSecret";
-        let hides_data = is_secret || (&*kind.topic == "KubeConfigMap" && !self.config_map_values);
+        let topic = &*kind.topic;
+        let hides_data =
+            topic == "KubeSecret" || (topic == "KubeConfigMap" && !self.config_map_values);
         let mut writer = Writer {
             reducer: self,
             namespace,
-            is_secret,
+            topic,
             out: Vec::with_capacity(object.0.len()),
             is_cut: false,
         };
@@ -172,8 +177,11 @@ impl Writer<'_> {
                 self.push_object(value, |writer, name, value| {
                     match OMITTED_ANNOTATIONS.iter().any(|part| name.contains(part)) {
                         true => {}
+                        false if name == REVISION && writer.topic == "KubeDeployment" => {}
                         // Controllers copy tokens into the annotations of Secrets.
-                        false if writer.is_secret => writer.push_hidden_field(name, value),
+                        false if writer.topic == "KubeSecret" => {
+                            writer.push_hidden_field(name, value)
+                        }
                         false => writer.push_field(name, value, depth + 1),
                     }
                 })

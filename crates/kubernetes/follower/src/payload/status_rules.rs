@@ -35,7 +35,10 @@ pub(super) fn status_of(topic: &str, object: Json<'_>) -> Option<Status> {
     };
     Some(match topic {
         "KubeDeployment" => workload.deployment(),
-        "KubeReplicaSet" | "KubeReplicationController" => workload.replicas(false),
+        "KubeReplicaSet" | "KubeReplicationController" => {
+            // Nothing shows whether its Pods were ready before.
+            workload.replicas(workload.count("readyReplicas") < workload.desired())
+        }
         "KubeStatefulSet" => workload.stateful_set(),
         "KubeDaemonSet" => workload.daemon_set(),
         "KubeJob" => workload.job(),

@@ -163,6 +163,16 @@ fn heartbeats_versions_and_managed_fields_do_not_change_the_digest() {
 }
 
 #[test]
+fn revision_of_a_deployment_is_no_difference() {
+    let digest = |kind: &str, revision: &str| {
+        let annotations = json!({ "deployment.kubernetes.io/revision": revision });
+        record(kind, json!({ "metadata": { "annotations": annotations } })).digest
+    };
+    assert_eq!(digest("Deployment", "1"), digest("Deployment", "2"));
+    assert_ne!(digest("ReplicaSet", "1"), digest("ReplicaSet", "2"));
+}
+
+#[test]
 fn long_strings_deep_values_and_large_objects_are_reduced() {
     let event = |end: &str| json!({ "message": "ü".repeat(500_000) + end });
     let stored = payload("Event", event("a"));

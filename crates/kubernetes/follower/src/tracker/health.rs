@@ -43,7 +43,7 @@ pub(super) fn notice(
     now: Timestamp,
 ) {
     let name = format!("{kind:?}");
-    let cluster = &follower.scope.name;
+    let cluster = cluster_name(follower);
     warn_rarely!((cluster, &name), cluster, "{sentence}");
     follower.status.update(|it| {
         it.details.entry("Noticed").or_insert(Value::Null)[&name] =
@@ -118,7 +118,7 @@ pub(super) fn show<'a>(
         it.set_detail("ClusterUid", follower.cursor.notes.cluster_uid.clone());
     });
     if is_new && !problem.is_empty() {
-        let cluster = &follower.scope.name;
+        let cluster = cluster_name(follower);
         // One outage changes the sentence for each watch that it reaches.
         let causes = (
             cluster,
@@ -158,4 +158,9 @@ pub(super) fn hidden_namespaces<'a>(
         hidden.extend(namespaces.into_iter().map(str::to_owned));
     }
     hidden
+}
+
+/// For the log. `None` if the cluster has no name.
+fn cluster_name(follower: &FollowerState<Kubernetes>) -> Option<&str> {
+    Some(follower.scope.name.as_str()).filter(|name| !name.is_empty())
 }

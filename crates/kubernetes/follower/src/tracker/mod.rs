@@ -8,6 +8,7 @@ mod health;
 mod owner_directory;
 mod owner_wait;
 mod repeats;
+mod reset;
 mod watches;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,14 +16,14 @@ use std::sync::Arc;
 
 use tidings_event::Timestamp;
 use tidings_source::{
-    ALL, Change, Continuity, Differences, FollowerState, Gap, GapReason, Listing, MissedObject,
-    ObjectState, Part, SharedStatus, Tracker, WatchState,
+    ALL, Change, Continuity, Differences, FollowerState, Listing, MissedObject, ObjectState, Part,
+    SharedStatus, Tracker, WatchState,
 };
 use tidings_timeline::StateView;
 use tokio::sync::mpsc;
 
 use crate::change::{Action, refine};
-use crate::kind::{DELETED, EVENT_TOPIC};
+use crate::kind::DELETED;
 use crate::model::Kubernetes;
 use crate::payload::event_type::uid_of;
 use crate::payload::lineage::Lineage;
@@ -35,6 +36,7 @@ pub(crate) use health::describe;
 use health::{Notice, notice};
 use owner_directory::OwnerDirectory;
 use owner_wait::OwnerWait;
+use reset::Reset;
 use watches::Watches;
 
 type Follower = FollowerState<Kubernetes>;
@@ -57,11 +59,6 @@ pub(crate) struct KubernetesTracker {
     /// The time of the latest update or tick.
     now: Timestamp,
     status: SharedStatus,
-}
-
-struct Reset {
-    reason: GapReason,
-    cluster_uid: Option<String>,
 }
 
 impl KubernetesTracker {
@@ -161,7 +158,7 @@ impl KubernetesTracker {
     }
 
     fn on_opening(&mut self, follower: &mut Follower, watch: &Watch, opening: Opening) {
-        self.reset = self.find_reset(follower, watch, &opening);
+        self.reset = Reset::find(&self.received, follower, watch, &opening, self.now);
         let (is_reset, now) = (self.reset.is_some(), self.now);
         let (watches, mut out) = self.parts();
         if is_reset {
@@ -177,51 +174,6 @@ impl KubernetesTracker {
             self.waiting
                 .flush(follower, now, |part| part.topic() == watch.part.topic());
         }
-    }
-
-    /// Checks whether the cluster is still the one that has the stored positions. A watch from a position in the future
-    /// would be silent, and then skip changes.
-    fn find_reset(
-        &self,
-        follower: &mut Follower,
-        watch: &Watch,
-        opening: &Opening,
-    ) -> Option<Reset> {
-        let cluster_uid = opening.cluster_uid.clone();
-        let known_uid = follower.cursor.notes.cluster_uid.clone();
-        let position = self.received.watches.get(&*watch.part);
-        let stored = position.and_then(|it| it.number().max(it.ahead));
-        let newest = opening.newest_version.parse::<u64>().ok();
-        let (reason, kind, sentence) = match (
-            known_uid.zip(cluster_uid.as_ref()),
-            stored.zip(newest),
-        ) {
-            (Some((known, uid)), _) if known != *uid => (
-                GapReason::IndexesRestarted,
-                Notice::Recreated,
-                format!(
-                    "the cluster was recreated: its identity changed from {known} to {uid}; listing all objects again"
-                ),
-            ),
-            (_, Some((stored, newest))) if stored > newest => (
-                GapReason::SnapshotRestored,
-                Notice::FuturePosition,
-                format!(
-                    "the position {stored} of {watch} is in the future: the cluster is at {newest}, because etcd was \
-                     restored or the cluster was recreated; listing all objects again"
-                ),
-            ),
-            _ => {
-                let notes = &mut follower.cursor.notes;
-                notes.cluster_uid = notes.cluster_uid.take().or(cluster_uid);
-                return None;
-            }
-        };
-        notice(follower, kind, &sentence, self.now);
-        Some(Reset {
-            reason,
-            cluster_uid,
-        })
     }
 
     fn on_ended(&mut self, follower: &mut Follower, watch: &Watch, ending: Ending) {
@@ -326,8 +278,12 @@ impl Tracker<Kubernetes> for KubernetesTracker {
         }
     }
 
-    fn refine(&mut self, change: &mut Change<Kubernetes>, previous: Option<&str>) -> bool {
-        if let (ObjectState::Deleted(_) | ObjectState::DeletedSilently, Some(previous)) =
+    fn refine(
+        &mut self,
+        change: &mut Change<Kubernetes>,
+        previous: Option<(&String, &str)>,
+    ) -> bool {
+        if let (ObjectState::Deleted(_) | ObjectState::DeletedSilently, Some((_, previous))) =
             (&change.object, previous)
         {
             let name = [&*change.topic, &change.namespace, &change.key];
@@ -353,30 +309,12 @@ impl Tracker<Kubernetes> for KubernetesTracker {
         _lists: &[Listing<Kubernetes>],
         state: &StateView,
     ) -> Continuity {
-        let Some(Reset {
-            reason,
-            cluster_uid,
-        }) = self.reset.take()
-        else {
+        let Some(reset) = self.reset.take() else {
             return Continuity::Intact {
                 undone: BTreeMap::new(),
             };
         };
-        let cursor = &mut follower.cursor;
-        let events = cursor
-            .stored
-            .watches
-            .iter()
-            .filter(|(part, _)| part.topic() == EVENT_TOPIC);
-        cursor.notes.events_stored_until = events.map(|(_, position)| position.time).min();
-        if reason == GapReason::IndexesRestarted {
-            cursor.notes.events_stored_until = None;
-            cursor.reset_index = state.index.get();
-        }
-        cursor.notes.cluster_uid = cluster_uid;
-        cursor.gaps.clear();
-        let gap = Gap::new(reason, 0, cursor.time, follower.listing_time);
-        follower.report(gap);
+        reset.apply(follower, state);
         *self = KubernetesTracker::new(follower, state);
         self.received = Progress::default();
         Continuity::Reset

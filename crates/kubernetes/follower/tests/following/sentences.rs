@@ -230,6 +230,24 @@ fn jobs_nodes_and_custom_resources_have_sentences() {
             "Changed info: Node node-2: changed · Cordoned (change)",
         ]
     );
+    let tainted = |key: &str| {
+        with(
+            &object("Node", "", "n"),
+            &[("spec.taints", json!([{ "key": key }]))],
+        )
+    };
+    let taints = [
+        "node.kubernetes.io/not-ready",
+        "node.kubernetes.io/unreachable",
+        "gpu",
+    ];
+    assert_eq!(
+        describe(&taints.map(tainted))[1..],
+        [
+            "Updated info: Node n: Pending",
+            "Changed info: Node n: changed · Pending (change)"
+        ]
+    );
     let widget = object("Widget", "shop", "blue");
     assert_eq!(
         describe(&[
