@@ -81,6 +81,10 @@ impl Ending {
     pub(crate) fn of_failed_request(error: &Error) -> Ending {
         match error.status() {
             Some(status) if status.is_forbidden() => Ending::Forbidden,
+            Some(status) if status.is_not_found() => Ending::Failed(
+                "the cluster no longer has this kind; define it again, or remove it from `kinds`"
+                    .to_owned(),
+            ),
             _ => Ending::Failed(error_chain(error)),
         }
     }

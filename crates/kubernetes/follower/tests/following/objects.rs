@@ -242,6 +242,10 @@ async fn custom_resource_is_followed_once_its_definition_is_installed() {
     let events = assert_outline(&timeline, &["Listed blue"]).await;
     assert_eq!(events[0]["Topic"], "KubeWidget.example.com");
     until_healthy(&follower).await;
+    cluster
+        .server
+        .script(|it| it.missing_kinds.insert("Widget".to_owned()));
+    until_problem(&follower, "no longer has this kind").await;
 }
 
 #[tokio::test]
