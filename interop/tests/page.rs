@@ -1,6 +1,6 @@
 //! The web page in a real Chromium, tested by the programs in `web/browser/`.
 //!
-//! They need Node.js, `chromium` and, once, `npm ci` in `web/`; `cargo xtask interop` installs them. Screenshots of
+//! They need Node.js, Chromium and, once, `npm ci` in `web/`; `cargo xtask interop` installs them. Screenshots of
 //! every view are written to `target/page/`.
 
 use std::path::{Path, PathBuf};

@@ -106,6 +106,7 @@ describe("filters and URLs", () => {
       { ...HOME, view: "deliveries" as const, webhook: "ops" },
     ];
     for (const route of routes) expect(parseRoute(urlOf(route).slice(2))).toEqual(route);
+    expect(parseRoute('?exclude=node=n=2&exclude=key="a').filter.exclude).toEqual(['node="n=2"', 'key="\\"a"']);
     expect(parseRoute("?view=nothing&event=x&span=9y")).toEqual(HOME);
   });
 });

@@ -1,3 +1,4 @@
+import { normalizeChoice } from "../query/choices";
 import { type Filter, NO_FILTER } from "../query/filter";
 
 /** The views that have a tab. */
@@ -90,8 +91,8 @@ export function parseRoute(search: string): Route {
       namespace: text("namespace"),
       node: text("node"),
       expression: text("filter"),
-      include: texts("include"),
-      exclude: texts("exclude"),
+      include: texts("include").map(normalizeChoice),
+      exclude: texts("exclude").map(normalizeChoice),
       from: text("from"),
       until: text("until"),
     },

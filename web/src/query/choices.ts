@@ -5,17 +5,28 @@ export function choiceOf(field: string, value: unknown): string {
   return `${field}=${JSON.stringify(value)}`;
 }
 
+/** A choice from an address, whose value may also be bare text, as `choiceOf` would write it. */
+export function normalizeChoice(choice: string): string {
+  const [field, value] = splitChoice(choice);
+  try {
+    JSON.parse(value);
+    return choice;
+  } catch {
+    return choiceOf(field, value);
+  }
+}
+
 /** The field of a choice, and its value as text for the user. */
 export function describeChoice(choice: string): { field: string; text: string } {
-  const [, field = "", json = ""] = /^([^=]*)=?(.*)$/s.exec(choice)!;
+  const [field, json] = splitChoice(choice);
   if (json === "null" || json === '""') return { field, text: json === "null" ? "(missing)" : "(none)" };
-  try {
-    // Numbers stay as they are written, since parsing would round large ones.
-    return { field, text: json.startsWith('"') ? (JSON.parse(json) as string) : json };
-  } catch {
-    // The server also accepts bare text.
-    return { field, text: json };
-  }
+  // Numbers stay as they are written, since parsing would round large ones.
+  return { field, text: json.startsWith('"') ? (JSON.parse(json) as string) : json };
+}
+
+function splitChoice(choice: string): [string, string] {
+  const [field = "", ...value] = choice.split("=");
+  return [field, value.join("=")];
 }
 
 /** Includes or excludes a value, or undoes that. */
