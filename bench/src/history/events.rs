@@ -10,7 +10,6 @@ use tidings_generator::{DAY_SECONDS, Generator, Random, Team};
 /// Time of the first invented event: 2026-12-01T00:00:00Z.
 const START: u32 = 1_796_083_200;
 const DAYS: u32 = 7;
-/// With this seed, the events of a quick run have the rare word too.
 const SEED: u64 = 1;
 
 /// Lines for `POST /v1/events`, each with its newline.

@@ -19,7 +19,7 @@ const STORIES: usize = 40;
 const NODES: usize = 500;
 /// One of this many events is up to an hour older than its neighbours, as if a relay had spooled it.
 const LATE_EVENTS: usize = 1_000;
-/// One of this many stories is an alert with the rare word.
+/// One of this many stories is an alert with the rare word. So is the first one, for short runs.
 const RARE_STORIES: usize = 2_000;
 
 const RESTART_POLICIES: &str = r#""EphemeralDisk":{"Migrate":false,"SizeMB":300,"Sticky":false},"Migrate":{"HealthCheck":"checks","HealthyDeadline":300000000000,"MaxParallel":1,"MinHealthyTime":10000000000},"ReschedulePolicy":{"Attempts":0,"Delay":30000000000,"DelayFunction":"exponential","MaxDelay":3600000000000,"Unlimited":true},"RestartPolicy":{"Attempts":2,"Delay":15000000000,"Interval":1800000000000,"Mode":"fail"}"#;
@@ -117,7 +117,7 @@ impl Generator {
         match (self.team, self.random.below(RARE_STORIES)) {
             (Team::Platform, draw) if draw % 6 == 0 => self.node_outage(),
             (Team::Platform, _) => self.brick_connection(),
-            (_, 0) => self.alert(job, Detail::RareWord),
+            (_, draw) if draw == 0 || self.generated == 0 => self.alert(job, Detail::RareWord),
             (_, draw) if draw % 4 == 0 => self.alert(job, Detail::None),
             (_, draw) if draw % 10 == 1 => self.kubernetes_rollout(job),
             _ => self.rollout(job),
