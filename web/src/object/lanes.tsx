@@ -67,8 +67,8 @@ export function Lanes({ history, compared, route, navigate, onSelect }: Props): 
     <div
       class="lanes"
       ref={root}
-      onKeyDown={(event) => moveFocus(root.current!, event)}
-      onFocusIn={({ target }) => keepTabStop(root.current!, target as Element)}
+      onKeyDown={(event) => moveFocus(event.currentTarget, event)}
+      onFocusIn={({ currentTarget, target }) => keepTabStop(currentTarget, target as Element)}
       {...pointing}
     >
       <div class="lane-axis" aria-hidden="true">
