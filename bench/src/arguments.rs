@@ -99,6 +99,8 @@ pub enum Command {
     History(history::Options),
     /// Measure the follower of Kubernetes against a scripted apiserver: rate, latency, lists and memory
     Kubernetes(kubernetes::Options),
+    /// Measure how long each view of an incident takes to appear in the web page, in Chromium
+    Page(history::web_page::Options),
     /// Run the bare broadcaster
     #[command(hide = true)]
     Bare {

@@ -95,6 +95,7 @@ fn run() -> Result<ExitCode> {
         Some(Command::Growth(options)) => growth::run(options),
         Some(Command::History(options)) => history::run(options),
         Some(Command::Kubernetes(options)) => kubernetes::run(options),
+        Some(Command::Page(options)) => history::web_page::run(options),
         None => compare(&arguments.options, Deployment::Single, None),
     }
 }

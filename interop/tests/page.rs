@@ -17,6 +17,12 @@ use tidings_interop::{
 /// The token of the agent that requires one.
 const TOKEN: &str = "4f6e20746f6b656e20666f722074657374";
 
+/// How long a program that is not optimised may take to store and index the day of the demo.
+const DEMO_LIMIT: Duration = Duration::from_secs(300);
+
+/// The agent leaves less than this of its history without an index.
+const UNINDEXED_BYTES_MAX: f64 = (2 << 20) as f64;
+
 /// Allows only one browser at a time, since each keeps two cores busy.
 static BROWSER: Mutex<()> = Mutex::new(());
 
@@ -91,6 +97,67 @@ fn web_page_copies_and_filters_by_an_event() -> Result<()> {
     // The test runs the copied command.
     installed_program("/usr/bin/curl")?;
     run_browser_tests("event")
+}
+
+#[test]
+fn web_page_shows_an_object_over_time() -> Result<()> {
+    run_browser_tests("object")
+}
+
+#[test]
+fn web_page_shows_the_deliveries_of_inboxes() -> Result<()> {
+    run_browser_tests("inboxes")
+}
+
+/// Whether the agent has indexed its history. Until then, each view would read all events.
+fn is_indexed(agent: &Agent) -> Result<bool> {
+    let metrics = String::from_utf8(agent.request("GET", "/v1/metrics", &[], b"")?.body)?;
+    let metric = |name: &str| {
+        let mut lines = metrics.lines();
+        let value = lines.find_map(|line| line.strip_prefix(name)?.trim().parse::<f64>().ok());
+        value.with_context(|| format!("the agent has no metric {name}"))
+    };
+    // Both are 0 before the agent has looked at its history.
+    Ok(metric("tidings_history_index_bytes")? > 0.0
+        && metric("tidings_history_unindexed_bytes")? < UNINDEXED_BYTES_MAX)
+}
+
+/// From the start page to the changed field and the last lines, by mouse, by keyboard and with a team's token.
+/// `TIDINGS_PAGE_EVENTS` sets another size of the day.
+#[test]
+fn web_page_explains_the_incident_of_a_day() -> Result<()> {
+    let _turn = BROWSER.lock().unwrap_or_else(PoisonError::into_inner);
+    let events = std::env::var("TIDINGS_PAGE_EVENTS").unwrap_or_else(|_| "300000".into());
+    let agent = Agent::start_with(AgentOptions {
+        arguments: [
+            "--dev",
+            "--demo",
+            "--demo-until",
+            "now",
+            "--demo-events",
+            &events,
+        ]
+        .map(str::to_owned)
+        .into(),
+        token: Some(TOKEN.to_owned()),
+        ..AgentOptions::default()
+    })?;
+    let began = Instant::now();
+    while !(agent.log().contains("demo: stored ") && is_indexed(&agent)?) {
+        ensure!(
+            began.elapsed() < DEMO_LIMIT,
+            "the agent did not store and index the demo's day\n{}",
+            agent.log_tail()
+        );
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    let output = run(node()?
+        .args(["--test", "browser/incident.test.js"])
+        .env("TIDINGS_ADDR", agent.url())
+        .env("TIDINGS_TOKEN", TOKEN)
+        .env("TIDINGS_SHOTS", web().join("../target/page")))?;
+    assert_succeeded(&output);
+    Ok(())
 }
 
 #[test]

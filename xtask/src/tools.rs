@@ -288,6 +288,11 @@ fn find_python() -> Result<PathBuf> {
     Ok(python)
 }
 
+/// Node.js, with the packages of `web/` and Chromium.
+pub fn browser(workspace: &Workspace) -> Result<PathBuf> {
+    page::install(workspace, &python_with_clients(workspace)?)
+}
+
 /// A Python, and the folders for its `PYTHONPATH` with chDB and DuckDB.
 pub fn query_engines(workspace: &Workspace) -> Result<(PathBuf, [PathBuf; 2])> {
     let python = python_with_clients(workspace)?;

@@ -4,7 +4,6 @@ use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::mpsc;
-use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use serde::{Deserialize, Serialize};
@@ -23,11 +22,6 @@ const CONFIG: &str = "[retention]\nage = \"off\"\nbytes = \"off\"\n";
 const QUICK_CONFIG: &str = "[store]\nsegment_bytes = \"2MiB\"\n";
 /// Size of one request while loading.
 const REQUEST_BYTES: usize = 8 << 20;
-/// The agent leaves less than this without an index.
-const UNINDEXED_BYTES_MAX: f64 = (2 << 20) as f64;
-/// How long the indexing may make no progress, and other background work may take.
-const STALL_LIMIT: Duration = Duration::from_secs(120);
-const POLL_PAUSE: Duration = Duration::from_millis(200);
 
 /// What a folder contains. Its file `loaded.json` is written when all events are stored.
 #[derive(Deserialize, Serialize)]
@@ -128,52 +122,6 @@ fn load(address: SocketAddr, events: &Events) -> Result<Contents> {
 }
 
 impl LoadedAgent {
-    /// Waits until the agent has built the indexes, and returns their size in bytes.
-    pub fn await_indexes(&self) -> Result<f64> {
-        let (mut unindexed_before, mut changed) = (f64::NAN, Instant::now());
-        loop {
-            let metrics = agent::get_text(self.address, "/v1/metrics")?;
-            let metric = |name: &str| {
-                let value = metrics
-                    .lines()
-                    .find_map(|line| line.strip_prefix(name)?.trim().parse::<f64>().ok());
-                value.with_context(|| {
-                    format!("the agent has no metric {name}: is the program too old?")
-                })
-            };
-            let unindexed = metric("tidings_history_unindexed_bytes")?;
-            let index_bytes = metric("tidings_history_index_bytes")?;
-            // Both are 0 before the agent has looked at its history.
-            if unindexed < UNINDEXED_BYTES_MAX && index_bytes > 0.0 {
-                return Ok(index_bytes);
-            }
-            if unindexed != unindexed_before {
-                (unindexed_before, changed) = (unindexed, Instant::now());
-            }
-            ensure!(
-                changed.elapsed() < STALL_LIMIT,
-                "the indexing has stalled: {unindexed} bytes of history have no index, and the indexes have {index_bytes} bytes"
-            );
-            std::thread::sleep(POLL_PAUSE);
-        }
-    }
-
-    /// Waits until the agent has finished its background work, such as the digests of the history.
-    pub fn await_idle(&self) -> Result<()> {
-        let started = Instant::now();
-        loop {
-            let before = self.server.cpu_time()?;
-            std::thread::sleep(POLL_PAUSE);
-            if self.server.cpu_time()? - before < POLL_PAUSE / 10 {
-                return Ok(());
-            }
-            ensure!(
-                started.elapsed() < STALL_LIMIT,
-                "the agent is busy without any request"
-            );
-        }
-    }
-
     /// The loaded frames, without those that a measurement of publishing has added.
     pub fn frames(&self) -> Result<Frames> {
         let loaded = self.contents.newest_index;

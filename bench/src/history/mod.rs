@@ -12,8 +12,10 @@ mod loaded_agent;
 mod peers;
 mod questions;
 mod report;
+mod settling;
 mod survey;
 mod timing;
+pub mod web_page;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -34,6 +36,7 @@ use loaded_agent::{Launcher, LoadedAgent};
 use peers::{Engine, Peers};
 use questions::{Question, Request, questions};
 use report::{Answers, Figures};
+use settling::{await_idle, await_indexes};
 use timing::Effort;
 
 const EVENTS: u64 = 1_000_000;
@@ -203,18 +206,18 @@ impl History<'_> {
         eprintln!("  waiting for the indexes");
         if self.is_first && self.options.has(Workload::Indexing) {
             agent = self.restart(agent, true)?;
-            agent.await_indexes()?;
+            await_indexes(agent.address)?;
             figures.indexing = Some((
                 agent.server.cpu_time()?.as_secs_f64(),
                 agent.server.peak_bytes()?,
             ));
         }
-        agent.await_indexes()?;
+        await_indexes(agent.address)?;
         // Neither the memory nor the background work of publishing and indexing counts for the questions.
         agent = self.restart(agent, false)?;
-        figures.index_bytes = agent.await_indexes()?;
+        figures.index_bytes = await_indexes(agent.address)?;
         figures.history_bytes = agent.contents.history_bytes as f64;
-        agent.await_idle()?;
+        await_idle(&agent.server)?;
         let total = agent.frames()?.ask(&Request::Count(String::new()))?;
         figures.events = total.concat().trim().parse().context("count the events")?;
 

@@ -1,0 +1,188 @@
+// The engineer on call finds the cause of the demo's incident. The agent has stored that day, and requires a token.
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+
+import { checkAppearance, picturePath, redrawn } from "./appearance.js";
+import { agent, isLive, launch, openPage, requireEnv, waitUntil } from "./harness.js";
+import {
+  CHANGED_FIELD,
+  FAILURE,
+  failureLine,
+  JOB,
+  LAST_LINE,
+  NAMESPACE,
+  NODE,
+  objectLink,
+  onlyErrors,
+} from "./incident.js";
+
+const TOKEN = requireEnv("TIDINGS_TOKEN");
+/** More presses of one key would not count as usable. */
+const PRESSES_MAX = 40;
+
+let browser;
+before(async () => {
+  browser = await launch();
+});
+after(() => browser?.close());
+
+/** Opens an address with a token. */
+async function logIn(token, path = "/", options = {}) {
+  const page = await openPage(browser, path, options);
+  await page.getByLabel("Token").fill(token);
+  await page.keyboard.press("Enter");
+  if (path === "/") await isLive(page);
+  return page;
+}
+
+/** Creates a token whose policy has these rules. */
+async function tokenWith(name, Rules) {
+  const send = async (method, path, body) => {
+    const headers = { Authorization: `Bearer ${TOKEN}`, "Content-Type": "application/json" };
+    const response = await fetch(agent + path, { method, headers, body: JSON.stringify(body) });
+    const text = await response.text();
+    assert.equal(response.status, 200, text);
+    return JSON.parse(text);
+  };
+  await send("PUT", `/v1/policies/${name}`, { Rules });
+  return (await send("POST", "/v1/tokens", { Policies: [name] })).Secret;
+}
+
+const changesOf = (page) => page.getByRole("region", { name: "What changed before this?" });
+const changedField = (within) => within.locator(".field-changes li", { hasText: CHANGED_FIELD });
+const lastLine = (page) => page.getByRole("region", { name: "Last lines" }).getByText(LAST_LINE);
+
+/** Asserts that the open event shows what failed, where, the changed field and the last line, without scrolling. */
+async function assertCauseIsOnScreen(page) {
+  const sentence = page.locator(".detail > .sentence");
+  const parts = [sentence, changedField(changesOf(page)), lastLine(page)];
+  for (const part of parts) await part.waitFor();
+  for (const text of [FAILURE, "OOM Killed", NODE]) assert((await sentence.textContent()).includes(text), text);
+  for (const part of parts) {
+    const { y, height } = await part.boundingBox();
+    assert(y >= 0 && y + height <= page.viewportSize().height, `${part} is at ${y}, outside the screen`);
+  }
+}
+
+async function pressUntil(page, key, isThere) {
+  for (let presses = 0; !(await isThere()); presses++) {
+    assert(presses < PRESSES_MAX, `${key} does not lead to ${isThere}`);
+    await page.keyboard.press(key);
+  }
+}
+
+const hasFocus = (locator) => locator.evaluate((element) => element === document.activeElement);
+
+test("the start page names the failure, and one click opens it", async () => {
+  const page = await logIn(TOKEN, "/", { viewport: { width: 1440, height: 900 }, deviceScaleFactor: 1.5 });
+  await page.getByRole("button", { name: FAILURE }).click();
+  await assertCauseIsOnScreen(page);
+
+  await page.goto(`${page.url()}&namespace=${NAMESPACE}`);
+  await assertCauseIsOnScreen(page);
+  await page.locator(".chart[aria-busy=false]").waitFor();
+  await page.locator(".failures[aria-busy=false]").waitFor();
+  await redrawn(page);
+  // `docs/images/page-timeline.png` is a copy of this picture.
+  await page.screenshot({ path: picturePath("readme") });
+  await page.done();
+});
+
+test("two clicks lead to the changed field and the last lines, and a third to the lanes of the job", async () => {
+  const page = await logIn(TOKEN);
+  await onlyErrors(page).click();
+  await failureLine(page).click();
+  await assertCauseIsOnScreen(page);
+  // The restarts and the progress of the deployment are no changes, but the commit is.
+  assert.doesNotMatch(await changesOf(page).textContent(), /Allocation |Evaluation /);
+  await changesOf(page)
+    .getByRole("button", { name: /Reduce the memory of checkout/ })
+    .first()
+    .waitFor();
+  await checkAppearance(page, "failure");
+
+  await objectLink(page, `Job ${JOB}`).click();
+  await page.getByRole("heading", { name: `Job ${JOB}` }).waitFor();
+  await changedField(page.getByRole("region", { name: "Difference" })).waitFor();
+  const lanes = page.getByRole("region", { name: "Lanes" });
+  await lanes.getByRole("link", { name: /MemoryMB 1024 → 256/ }).waitFor();
+  await lanes
+    .getByRole("list", { name: "Deployment" })
+    .getByRole("link", { name: /: failed/ })
+    .waitFor();
+  const failed = lanes.locator(".lane", { hasText: NODE }).getByRole("link", { name: /^checkout.app\[0\]: failed/ });
+  await failed.waitFor();
+  await lanes
+    .getByRole("list", { name: "Alert" })
+    .getByRole("link", { name: /HighErrorRate.*: firing/ })
+    .waitFor();
+  await page.locator(".object-at .json").waitFor();
+  // `docs/images/page-object.png` is a copy of `job-1280-light.png`.
+  await checkAppearance(page, "job");
+
+  await failed.click();
+  await assertCauseIsOnScreen(page);
+  await objectLink(page, `Node ${NODE}`).click();
+  await page.getByRole("heading", { name: `Node ${NODE}` }).waitFor();
+  await lanes.getByRole("link", { name: /^checkout.app\[0\]: failed/ }).waitFor();
+  await page.done();
+});
+
+test("the keyboard alone leads there", async () => {
+  const page = await logIn(TOKEN);
+  await pressUntil(page, "Shift+Tab", () => hasFocus(onlyErrors(page)));
+  await page.keyboard.press("Enter");
+  await failureLine(page).waitFor();
+  await waitUntil("only errors are listed", async () => {
+    return (await page.locator(".line:not([data-severity=error]):visible").count()) === 0;
+  });
+  await pressUntil(page, "j", async () => (await page.locator(".line.active", { hasText: FAILURE }).count()) > 0);
+  await page.keyboard.press("Enter");
+  await assertCauseIsOnScreen(page);
+
+  await page.keyboard.press("o");
+  await page.getByRole("heading", { name: "Allocation checkout.app[0]" }).waitFor();
+  await pressUntil(page, "Tab", () => hasFocus(page.getByRole("link", { name: `Job ${JOB}` })));
+  await page.keyboard.press("Enter");
+  await changedField(page.getByRole("region", { name: "Difference" })).waitFor();
+  await page.done();
+});
+
+test("a team finds the cause, and receives nothing of other namespaces", async () => {
+  const token = await tokenWith("team", [{ Namespace: NAMESPACE, Permissions: ["read"] }]);
+  const page = await logIn(token);
+  const answers = [];
+  page.on("response", (response) => {
+    if (/\/v1\/history\/(event|changes|object|diff)\?/.test(response.url()))
+      answers.push(response.text().catch(() => ""));
+  });
+  await onlyErrors(page).click();
+  await failureLine(page).click();
+  await assertCauseIsOnScreen(page);
+  // Nodes belong to no namespace.
+  assert.equal(await objectLink(page, `Node ${NODE}`).count(), 0);
+  await objectLink(page, `Job ${JOB}`).click();
+  await changedField(page.getByRole("region", { name: "Difference" })).waitFor();
+  assert.equal(await page.locator(".notice").count(), 0);
+  const namespaces = (await Promise.all(answers)).join().match(/"Namespace":"[^"]*"/g);
+  assert.deepEqual([...new Set(namespaces)], [`"Namespace":"${NAMESPACE}"`]);
+
+  await page.goto(`${agent}/?view=object&topic=Job&key=${JOB}&namespace=default`);
+  await page.locator(".notice", { hasText: /denied|permit/i }).waitFor();
+  await page.done();
+});
+
+test("a policy hides the last lines", async () => {
+  const token = await tokenWith("no-output", [
+    { Namespace: NAMESPACE, Permissions: ["read"] },
+    { Namespace: "*", Topic: "TaskOutput", Permissions: ["deny"] },
+  ]);
+  const page = await logIn(token);
+  await onlyErrors(page).click();
+  await failureLine(page).click();
+  await changedField(changesOf(page)).waitFor();
+  // This link comes with the same response as the lines would.
+  await objectLink(page, `Job ${JOB}`).waitFor();
+  assert(!(await page.locator("body").textContent()).includes(LAST_LINE));
+  await page.done();
+});
