@@ -65,6 +65,7 @@ impl ColumnCount {
             if let Some(with_field) = part.select(&plan, frames)? {
                 selection.uncertain.union_with(&with_field.certain);
                 selection.uncertain.union_with(&with_field.uncertain);
+                selection.certain.difference_with(&selection.uncertain);
             }
         }
         let frames = part.frames()?;

@@ -394,9 +394,12 @@ async fn facet_value_selects_exactly_its_events() {
 async fn explanations_show_only_what_the_token_may_read() {
     let server = guarded_server().await;
     record(&server).await;
-    let mut readable = rule("shop", &["read"]);
-    readable["Topics"] = json!(["Job", "Allocation"]);
-    let (_, token) = create_token(&server, &json!({ "Rules": [readable] })).await;
+    let readable = ["Job", "Allocation"].map(|topic| {
+        let mut readable = rule("shop", &["read"]);
+        readable["Topic"] = json!(topic);
+        readable
+    });
+    let (_, token) = create_token(&server, &json!({ "Rules": readable })).await;
     let get = async |target: &str| {
         send(
             &server,
