@@ -93,6 +93,10 @@ inboxes inbound/inboxes FAILED_MAX stores {} failed deliveries
 inboxes inbound/inboxes FAILED_BYTES_MAX or {} of them
 inboxes inbound/inboxes FAILED_IN_ALL_MAX all inboxes together {}.
 inboxes inbound/inboxes ALERTS_MAX remember {} alerts
+mappings inbound/mapping MAPPING_BYTES_MAX has at most {} and
+mappings inbound/mapping PATTERNS_MAX and {} patterns
+mappings inbound/mapping STEPS_MAX may take {} steps
+mappings inbound/mapping COPIED_BYTES_PER_STEP or {} copied bytes
 logs nomad/logs DELETED_FILES_MAX and {} files
 logs nomad/logs PARTIAL_LINE_DELAY after {} without output
 logs nomad/logs RETRY_AFTER_MAX `Retry-After` counts up to {}.

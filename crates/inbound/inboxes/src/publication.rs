@@ -103,7 +103,7 @@ impl<'a> Publication<'a> {
                 group.set_fence(Some((&name, version)));
                 push_event(
                     &decision.action,
-                    event,
+                    decision.overtaken.as_ref().unwrap_or(event),
                     namespace,
                     &mut group,
                     stamper,
