@@ -12,7 +12,7 @@ pub mod incident;
 mod kubernetes;
 mod random;
 
-pub use crate::demo::{Action, Day, Micros, Step, demo_steps};
+pub use crate::demo::{Action, Day, INBOXES, Micros, Step, demo_steps};
 pub use crate::fact::{Detail, Fact, JOBS, RARE_WORD, Team, Topic, digest, job_name, node_name};
 pub use crate::generator::{DAY_SECONDS, Generator, Transaction, rfc3339};
 pub use crate::random::Random;

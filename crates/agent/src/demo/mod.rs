@@ -1,6 +1,7 @@
 //! Writes the events of `tidings agent --dev --demo` to the agent's timeline: a day at once, and later ones at their
 //! times.
 
+mod inboxes;
 mod isolation;
 
 use std::collections::HashSet;
@@ -46,6 +47,9 @@ pub enum DemoError {
     /// The generator has a bug.
     #[error("a payload of the demo is not JSON")]
     Payload(#[from] serde_json::Error),
+    /// An inbox of the demo is invalid.
+    #[error("cannot add the inboxes of the demo")]
+    Inbox(#[from] tidings_inboxes::InboxError),
     /// The timeline accepts no more events.
     #[error("cannot store the events of the demo; use fewer with --demo-events")]
     Store(#[from] ProposeFailure),
@@ -109,6 +113,8 @@ impl Demo {
             limits: &self.limits,
         };
         let send = |generated| sender.blocking_send(Ok(generated)).is_ok();
+        let start = Timestamp::from_unix_micros(self.day.start);
+        send(Generated::Commands(inboxes::commands(start)?));
         while let Some(commands) = encoder.until(self.day.end)? {
             if !send(Generated::Commands(commands)) {
                 return Ok(());
@@ -187,7 +193,7 @@ impl<Steps: Iterator<Item = Step>> Encoder<'_, Steps> {
     }
 }
 
-/// Returns the number of events. A command has none if the user has changed its entry meanwhile.
+/// Returns the number of events. A command has none if it changes a record, or if the user has changed its entry meanwhile.
 async fn store(backend: &Backend, commands: EncodedCommands) -> Result<u64, ProposeFailure> {
     loop {
         let results = async { backend.submit(commands.clone()).await?.await };
@@ -198,7 +204,10 @@ async fn store(backend: &Backend, commands: EncodedCommands) -> Result<u64, Prop
             }
             results => {
                 let is_stored = |it: &CommandResult| {
-                    !matches!(it, CommandResult::Applied(Outcome::Rejected(_)))
+                    !matches!(
+                        it,
+                        CommandResult::Applied(Outcome::Rejected(_) | Outcome::Done)
+                    )
                 };
                 return Ok(results?.into_iter().filter(is_stored).count() as u64);
             }

@@ -5,6 +5,7 @@
 
 mod day;
 mod gluster;
+mod inboxes;
 mod kubernetes;
 mod nomad;
 mod step;
@@ -16,6 +17,7 @@ use std::iter::Peekable;
 
 use crate::random::Random;
 pub use day::{Day, Micros};
+pub use inboxes::INBOXES;
 pub use step::{Action, Step};
 
 type Part = Box<dyn Iterator<Item = Step> + Send>;
@@ -24,11 +26,12 @@ type Part = Box<dyn Iterator<Item = Step> + Send>;
 /// and seed give the same events.
 pub fn demo_steps(day: Day, seed: u64) -> impl Iterator<Item = Step> + Send {
     let mut random = Random::new(seed);
-    let nomad_percent = 100 - kubernetes::PERCENT - gluster::PERCENT;
+    let nomad_percent = 100 - kubernetes::PERCENT - gluster::PERCENT - inboxes::PERCENT;
     let parts: Vec<Part> = vec![
         Box::new(nomad::steps(day, nomad_percent, random.fork())),
         Box::new(gluster::steps(day, random.fork())),
         Box::new(kubernetes::steps(day, random.fork())),
+        Box::new(inboxes::steps(day, random.fork())),
     ];
     let mut parts: Vec<Peekable<Part>> = parts.into_iter().map(Iterator::peekable).collect();
     std::iter::from_fn(move || {
