@@ -12,6 +12,7 @@ use crate::gluster;
 use crate::gossip;
 use crate::growth;
 use crate::history;
+use crate::inboxes;
 use crate::kubernetes;
 use crate::report::Output;
 use crate::run_options::RunOptions;
@@ -97,6 +98,8 @@ pub enum Command {
     Growth(growth::Options),
     /// Compare questions about the history with ClickHouse and DuckDB: keys, payload fields, words, counts
     History(history::Options),
+    /// Measure signed deliveries to an inbox, beside publishing the same bytes
+    Inboxes(inboxes::Options),
     /// Measure the follower of Kubernetes against a scripted apiserver: rate, latency, lists and memory
     Kubernetes(kubernetes::Options),
     /// Measure how long each view of an incident takes to appear in the web page, in Chromium

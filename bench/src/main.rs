@@ -24,6 +24,7 @@ mod gluster;
 mod gossip;
 mod growth;
 mod history;
+mod inboxes;
 mod kubernetes;
 mod machine;
 mod measurement;
@@ -94,6 +95,7 @@ fn run() -> Result<ExitCode> {
         Some(Command::Gluster(options)) => gluster::run(options),
         Some(Command::Growth(options)) => growth::run(options),
         Some(Command::History(options)) => history::run(options),
+        Some(Command::Inboxes(options)) => inboxes::run(options),
         Some(Command::Kubernetes(options)) => kubernetes::run(options),
         Some(Command::Page(options)) => history::web_page::run(options),
         None => compare(&arguments.options, Deployment::Single, None),
