@@ -240,11 +240,23 @@ impl Cluster {
         target: &str,
         body: &[u8],
     ) -> Result<Response> {
+        self.send_with(agent, ("X-Nomad-Token", token), method, target, body)
+    }
+
+    /// Like [`Cluster::send`], with the credential in any header.
+    pub fn send_with(
+        &self,
+        agent: usize,
+        credential: (&str, &str),
+        method: &str,
+        target: &str,
+        body: &[u8],
+    ) -> Result<Response> {
         let content_type = match target {
             "/v1/events" => "application/x-ndjson",
             _ => "application/json",
         };
-        let headers = [("X-Nomad-Token", token), ("Content-Type", content_type)];
+        let headers = [credential, ("Content-Type", content_type)];
         let deadline = Instant::now() + WAIT_MAX;
         loop {
             let epochs = self.epochs();

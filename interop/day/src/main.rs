@@ -10,6 +10,7 @@
 //! The seed determines the events and what each user asks for, but not the timing. To test a new kind of request, add
 //! a file to `users/` and a row to its `ACTIONS`.
 
+mod alert_sender;
 mod cluster;
 mod day;
 mod model;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use anyhow::{Result, bail, ensure};
-use tidings_generator::{Fact, Team};
+use tidings_generator::{Fact, Team, Topic};
 
 /// Index and digest of an event that a client received.
 pub type Received = (u64, u64);
@@ -83,6 +83,12 @@ impl Model {
             let facts = &self.facts[start as usize..][..count.into()];
             facts.iter().map(move |fact| (index, fact))
         })
+    }
+
+    /// The entries of the topic `Service` after the frame `index`.
+    pub fn services_at(&self, index: u64) -> impl Iterator<Item = Entry> {
+        self.entries_at(index)
+            .filter(|entry| entry.fact.topic == Topic::Service)
     }
 
     /// The entries after the frame `index`.

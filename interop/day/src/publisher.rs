@@ -1,4 +1,5 @@
-//! Publishes the events of a team, at any server or at the relay, and changes its entries of the state.
+//! Publishes the events of a team, at any server or at the relay, changes its entries of the state, and sends
+//! alerts to its inbox.
 
 use std::collections::BTreeMap;
 use std::thread::sleep;
@@ -11,11 +12,14 @@ use tidings_generator::{
     DAY_SECONDS, Detail, Fact, Generator, Random, Team, Topic, Transaction, digest, job_name,
 };
 
+use crate::alert_sender::AlertSender;
 use crate::cluster::{AGENTS, name, wait_for};
 use crate::day::{Day, now};
 
 /// Transactions in one request.
 const LINES_MAX: usize = 600;
+/// After this share of requests, an alert fires or resolves.
+const ALERTS_PERCENT: usize = 25;
 /// Entries of each team.
 pub const SERVICES: usize = 300;
 
@@ -47,6 +51,7 @@ pub fn publish(day: &Day, team: Team, mut random: Random) -> Result<()> {
         random,
         entries: BTreeMap::new(),
     };
+    let mut alerts = AlertSender::new(day, team)?;
     let (began, mut sent) = (Instant::now(), 0);
     while sent < events && !day.has_ended() {
         let lines = 1 + publisher.random.below(LINES_MAX);
@@ -57,6 +62,12 @@ pub fn publish(day: &Day, team: Team, mut random: Random) -> Result<()> {
             .with_context(context)?;
         day.change(|| publisher.change_entry(agent))
             .with_context(context)?;
+        if let Some(fact) = transactions.last().and_then(|it| it.facts.last())
+            && (sent == 0 || publisher.random.percent(ALERTS_PERCENT))
+        {
+            let notified = day.change(|| alerts.notify(fact.time, &mut publisher.random));
+            notified.with_context(|| format!("the inbox of {team:?}"))?;
+        }
         let count = transactions.iter().map(|it| it.facts.len()).sum();
         day.add_published(count);
         sent += count as u64;

@@ -51,7 +51,7 @@ pub fn services(visit: &Visit<'_>, _: Random) -> Result<usize> {
 
     visit.day.await_model()?;
     let model = visit.day.model.read();
-    let facts = model.entries_at(index).map(|entry| entry.fact);
+    let facts = model.services_at(index).map(|entry| entry.fact);
     let mut expected: Vec<_> = facts
         .filter(|fact| query.selects(visit.caller, fact))
         .map(|fact| {

@@ -67,7 +67,7 @@ pub fn list(visit: &Visit<'_>, mut random: Random) -> Result<usize> {
         day.await_model()?;
         let model = day.model.read();
         let selected = model
-            .entries_at(index)
+            .services_at(index)
             .filter(|entry| query.selects(visit.caller, &entry.fact));
         let mut entries: Vec<_> = selected
             .map(|entry| {
@@ -144,7 +144,7 @@ pub fn in_the_past(visit: &Visit<'_>, mut random: Random) -> Result<usize> {
     }
 
     visit.day.await_model()?;
-    let mut entries: Vec<_> = visit.day.model.read().entries_at(at).collect();
+    let mut entries: Vec<_> = visit.day.model.read().services_at(at).collect();
     entries.sort_by_cached_key(|entry| (entry.fact.namespace(), entry.fact.job.map(job_name)));
     let version = |entry: &Entry| (entry.modify_index, entry.fact.digest);
     let selected = entries
