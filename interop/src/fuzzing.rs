@@ -9,6 +9,7 @@ use tidings_event::{
     Expression, Filter, FrameView, Limits, NamespaceSet, NewEvent, Selected, Stamp, Timestamp,
     TopicSet, from_cloudevent, from_cloudevent_batch,
 };
+use tidings_mapping::{Delivery, Mapping, PRESETS};
 use tidings_store::fuzzing::{open_history_segment, open_raft_segment};
 use tidings_store::{History, HistoryConfig, LogRecord, RaftLog, RaftLogConfig};
 use tidings_timeline::{Batch, CommandGroup, EntryChange, Settings, Stamper, StateMachine};
@@ -17,13 +18,14 @@ use tidings_timeline::{Batch, CommandGroup, EntryChange, Settings, Stamper, Stat
 pub type Target = fn(&[u8]);
 
 /// All targets with their names.
-pub const TARGETS: [(&str, Target); 6] = [
+pub const TARGETS: [(&str, Target); 7] = [
     ("event_request", event_request),
     ("frame_line", frame_line),
     ("command", command),
     ("segment", segment),
     ("topic_query", topic_query),
     ("cel", cel),
+    ("mapping", mapping),
 ];
 
 /// A frame with all fields that filters can use.
@@ -305,6 +307,47 @@ pub fn cel(input: &[u8]) {
     filter.select(FRAME).expect("a frame");
 }
 
+/// Maps the input with each preset, and with the mapping that follows its first zero byte. The timeline accepts every
+/// event that a mapping gives.
+pub fn mapping(input: &[u8]) {
+    let mut parts = input.splitn(2, |byte| *byte == 0);
+    let (body, own) = (parts.next().unwrap_or_default(), parts.next());
+    let own = own.and_then(|text| Mapping::parse(&String::from_utf8_lossy(text)).ok());
+    let presets = PRESETS.map(|name| Mapping::preset(name).expect("a preset"));
+    let headers = [
+        ("x-github-event", "push"),
+        ("sentry-hook-resource", "issue"),
+    ];
+    let headers = headers.map(|(name, value)| {
+        (
+            http::HeaderName::from_static(name),
+            http::HeaderValue::from_static(value),
+        )
+    });
+    let delivery = Delivery {
+        inbox: "in",
+        headers: &headers.into_iter().collect(),
+        body,
+        received: stamper().time(),
+    };
+    // Low, so that payloads are reduced.
+    let limits = Limits {
+        event_bytes: 2 << 10,
+        payload_depth: 8,
+        ..Limits::default()
+    };
+    for mapping in presets.into_iter().chain(own).chain([Mapping::plain()]) {
+        for event in mapping.map(&delivery, &limits).unwrap_or_default() {
+            let published = CommandGroup::new().publish(
+                &[event.to_new_event("default")],
+                &mut stamper(),
+                &limits,
+            );
+            published.expect("a mapped event is valid");
+        }
+    }
+}
+
 /// Valid and almost valid inputs, from which a fuzzer starts.
 pub fn seeds(target: &str) -> Vec<Vec<u8>> {
     let texts: &[&str] = match target {
@@ -321,6 +364,12 @@ pub fn seeds(target: &str) -> Vec<Vec<u8>> {
             "\n",
             "foo\n*:web\nJob\nJob:*",
             "default\na:b:c",
+        ],
+        "mapping" => &[
+            r#"{"alerts":[{"status":"firing","labels":{"alertname":"A","pod":"p"},"startsAt":"2026-12-01T11:50:00Z","fingerprint":"f"}]}"#,
+            r#"{"object_kind":"push","ref":"refs/heads/main","after":"9f3c2ab71d","commits":[{"id":"9f3c2ab71d","message":"\u00fc\n"}]}"#,
+            "a=1&payload=%7B%22ref%22%3A%22x%22%7D\0body = 'form'",
+            "[{\"n\":1.5,\"s\":\"a b\"}]\0[defaults]\neach = 'body'\ntime = '{{ item.n }}'\nkey = '{{ item.s.split(\" \").map(x, x.camel())[1] }}'",
         ],
         "cel" => &[
             r#"Topic == "Job" && Payload.Job.Priority > 10"#,

@@ -12,7 +12,7 @@ use tidings_interop::fuzzing;
 /// Default number of inputs for each target.
 const ROUNDS: u64 = 4_000;
 /// Targets that write files or parse slowly get fewer inputs, divided by this number.
-const SLOW: [(&str, u64); 2] = [("segment", 20), ("cel", 8)];
+const SLOW: [(&str, u64); 3] = [("segment", 20), ("cel", 8), ("mapping", 4)];
 const INPUT_BYTES_MAX: usize = 8 << 10;
 /// Fragments that have a meaning for some target.
 const FRAGMENTS: [&[u8]; 38] = [
@@ -159,6 +159,11 @@ fn g9_arbitrary_topic_queries_are_parsed_or_rejected() -> Result<()> {
 #[test]
 fn g9_arbitrary_filters_are_evaluated_or_rejected() -> Result<()> {
     smoke("cel")
+}
+
+#[test]
+fn g9_arbitrary_webhook_bodies_are_mapped_or_rejected() -> Result<()> {
+    smoke("mapping")
 }
 
 #[test]

@@ -16,7 +16,7 @@ use crate::workspace::Workspace;
 const NEWER_SERF: &str = "github.com/hashicorp/serf/cmd/serf@v0.10.2";
 
 /// Debian's packages that the tests need: path, argument that prints the version, package.
-const PACKAGED: [(&str, &str, &str); 11] = [
+const PACKAGED: [(&str, &str, &str); 13] = [
     ("/usr/sbin/ip", "-Version", "iproute2"),
     ("/usr/bin/openssl", "version", "openssl"),
     ("/usr/bin/serf", "version", "serf"),
@@ -28,6 +28,12 @@ const PACKAGED: [(&str, &str, &str); 11] = [
     ("/usr/bin/pkg-config", "--version", "pkg-config"),
     ("/usr/bin/rpm", "--version", "rpm"),
     ("/usr/bin/promtool", "--version", "prometheus"),
+    ("/usr/bin/prometheus", "--version", "prometheus"),
+    (
+        "/usr/bin/prometheus-alertmanager",
+        "--version",
+        "prometheus-alertmanager",
+    ),
 ];
 
 /// Accepts log lines as Loki and as Elasticsearch do, and can be queried for them.

@@ -305,7 +305,7 @@ pub(crate) fn get(address: SocketAddr, target: &str) -> Result<Value> {
 ///
 /// # Errors
 /// Those of `check`, and when it returns no value in time.
-pub(crate) fn wait_for<T>(what: &str, mut check: impl FnMut() -> Result<Option<T>>) -> Result<T> {
+pub fn wait_for<T>(what: &str, mut check: impl FnMut() -> Result<Option<T>>) -> Result<T> {
     let deadline = Instant::now() + CLUSTER_TIMEOUT;
     loop {
         if let Some(value) = check()? {

@@ -1,5 +1,7 @@
-//! Delivery of events to webhooks and other sinks, while servers and receivers fail.
+//! Delivery of events to webhooks and other sinks, and of alerts to an inbox, while servers and receivers fail.
 
+mod alertmanager;
+mod inbox_incident;
 mod kafka;
 mod nats;
 mod otlp;
