@@ -163,6 +163,24 @@ fn alerts_that_several_senders_repeat_at_several_servers_fire_and_resolve_once()
 }
 
 #[test]
+fn relay_with_a_full_spool_answers_503_and_one_without_inboxes_gets_no_keys() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut server = Agent::start(&dir.path().join("server"));
+    let secret = add(&server, "in", &[]);
+    let start = |name, variable| relay(&dir.path().join(name), &server.address, &[variable]);
+    let small = start("small", ("TIDINGS_SPOOL_BYTES_MAX", "1MiB"));
+    let disabled = start("disabled", ("TIDINGS_INBOXES_ENABLED", "false"));
+    result(deliver(&small.address, "in", &secret, "first"));
+    assert_eq!(deliver(&disabled.address, "in", &secret, "first").0, 404);
+    assert!(!disabled.data_dir().join("inboxes").exists());
+
+    server.kill();
+    let send = |text: &str| deliver(&small.address, "in", &secret, &text.repeat(500_000));
+    assert_eq!(result(send("a")), "spooled");
+    assert_eq!(send("b").0, 503);
+}
+
+#[test]
 fn relay_authenticates_and_keeps_deliveries_without_servers_also_after_a_crash() {
     let dir = tempfile::tempdir().unwrap();
     let (server_dir, relay_dir) = (dir.path().join("server"), dir.path().join("relay"));
