@@ -83,7 +83,7 @@ kubernetes-reference kubernetes/follower DELETED_OBJECTS_MAX the last {} deleted
 kubernetes-reference kubernetes/follower HELD_BYTES_MAX they have {} in one watch
 inboxes inbound/inboxes SIGNED_TIME_TOLERANCE_S from the agent's by {}.
 inboxes inbound/inboxes OLD_SECRETS_MAX The last {} replaced secrets
-inboxes http/api LEADER_WAIT_MAX has answered within {}.
+inboxes http/api INBOX_ANSWER_WITHIN has answered within {} (
 inboxes http/api KEYS_REFRESH_INTERVAL asks for changes every {} and
 inboxes inbound/inboxes ACCEPTED_MAX the last {} accepted
 inboxes inbound/inboxes REFUSED_MAX and {} refused deliveries

@@ -52,6 +52,7 @@ impl Inboxes {
         let directory = data_dir.join(INBOXES_DIR);
         let inboxes = InboxesConfig {
             enabled: config.inboxes.enabled,
+            answer_within: config.inboxes.answer_within,
             directory: directory.clone(),
             spool_bytes_max: config.spool.bytes_max,
             url: config.inboxes.url.clone().or(bound_url),

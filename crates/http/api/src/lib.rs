@@ -40,7 +40,7 @@ mod shutdown;
 
 pub use access::caller::reserved_topic_reason;
 pub use app::ApiShared;
-pub use app::inboxes::{InboxTask, InboxesConfig};
+pub use app::inboxes::{INBOX_ANSWER_WITHIN, InboxTask, InboxesConfig};
 pub use app::payload_validation::payload_validators;
 pub use backend::Backend;
 pub use backend::pool::{FireFailure, Pool, PoolEvent, PoolMember, RecordEvent};

@@ -1,13 +1,18 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
-use tidings_settings::{Address, Conflict, File, OrOff, Section, Setting, Switch, Text};
+use tidings_settings::{
+    Address, Conflict, File, OrOff, SECOND, Section, Setting, Switch, Text, TimeSpan,
+};
 
 /// `[inboxes]`: how this agent accepts the webhooks of other systems.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InboxesConfig {
     /// Whether it accepts them at all.
     pub enabled: bool,
+    /// How long a sender waits for the leader.
+    pub answer_within: Duration,
     /// Address of a port that serves only inboxes.
     pub address: Option<SocketAddr>,
     /// How senders reach this agent. `None`: derived from the request for an inbox.
@@ -22,6 +27,7 @@ impl Default for InboxesConfig {
     fn default() -> InboxesConfig {
         InboxesConfig {
             enabled: true,
+            answer_within: tidings_api::INBOX_ANSWER_WITHIN,
             address: None,
             url: None,
             tls_cert: None,
@@ -80,6 +86,16 @@ pub(super) static SECTION: Section = Section {
             &Field::new(|c| &mut c.enabled, Switch),
             "Whether this agent accepts deliveries to inboxes. A relay that does stores the keys \
              of their signatures in its data directory.",
+        ),
+        Setting::new(
+            "inboxes.answer_within",
+            &Field::new(
+                |c| &mut c.answer_within,
+                TimeSpan(Duration::from_millis(10)..=SECOND.saturating_mul(60)),
+            ),
+            "How long a delivery waits for the leader. After that, the agent writes it to its own \
+             disk and answers 202. Keep it well below the timeout of your senders: Sentry's is \
+             one second.",
         ),
         Setting::new(
             "inboxes.address",

@@ -168,14 +168,14 @@ fn relay_with_a_full_spool_answers_503_and_one_without_inboxes_gets_no_keys() {
     let mut server = Agent::start(&dir.path().join("server"));
     let secret = add(&server, "in", &[]);
     let start = |name, variable| relay(&dir.path().join(name), &server.address, &[variable]);
-    let small = start("small", ("TIDINGS_SPOOL_BYTES_MAX", "1MiB"));
+    let small = start("small", ("TIDINGS_SPOOL_BYTES_MAX", "4MiB"));
     let disabled = start("disabled", ("TIDINGS_INBOXES_ENABLED", "false"));
     result(deliver(&small.address, "in", &secret, "first"));
     assert_eq!(deliver(&disabled.address, "in", &secret, "first").0, 404);
     assert!(!disabled.data_dir().join("inboxes").exists());
 
     server.kill();
-    let send = |text: &str| deliver(&small.address, "in", &secret, &text.repeat(500_000));
+    let send = |text: &str| deliver(&small.address, "in", &secret, &text.repeat(2_000_000));
     assert_eq!(result(send("a")), "spooled");
     assert_eq!(send("b").0, 503);
 }

@@ -1,6 +1,7 @@
 //! What one server does with deliveries, and what the commands show.
 
 use std::io::Write as _;
+use std::path::Path;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -12,6 +13,24 @@ use super::sender::{
 };
 use crate::real_agent::{Agent, describe, eventually};
 
+/// Starts a server whose results do not depend on the speed of its disk.
+fn start_with(data_dir: &Path, flags: &[&str], variables: &[(&str, &str)]) -> Agent {
+    let flags = [&["--dev", "--http", "127.0.0.1:0"], flags].concat();
+    let variables = [variables, &[("TIDINGS_INBOXES_ANSWER_WITHIN", "60s")]].concat();
+    let agent = Agent::spawn_with_variables(data_dir, &flags, &variables).unwrap();
+    agent.wait_until_ready();
+    agent
+}
+
+fn start(data_dir: &Path) -> Agent {
+    start_with(data_dir, &[], &[])
+}
+
+fn crash_and_restart(mut agent: Agent) -> Agent {
+    agent.kill();
+    start(agent.data_dir())
+}
+
 fn gzip(bytes: &[u8]) -> Vec<u8> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
     encoder.write_all(bytes).unwrap();
@@ -21,11 +40,11 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
 #[test]
 fn delivery_that_comes_twice_is_one_event_also_after_a_crash() {
     let dir = tempfile::tempdir().unwrap();
-    let agent = Agent::start(dir.path());
+    let agent = start(dir.path());
     let secret = add(&agent, "notes", &[]);
     let send = |agent: &Agent, body| result(deliver(&agent.address, "notes", &secret, body));
     assert_eq!(send(&agent, r#"{"n":1}"#), "published");
-    let agent = agent.crash_and_restart();
+    let agent = crash_and_restart(agent);
     assert_eq!(send(&agent, r#"{"n":1}"#), "duplicate");
     assert_eq!(send(&agent, r#"{"n":2}"#), "published");
 
@@ -59,7 +78,7 @@ fn delivery_that_comes_twice_is_one_event_also_after_a_crash() {
 #[test]
 fn unmappable_body_is_stored_listed_and_mapped_again() {
     let dir = tempfile::tempdir().unwrap();
-    let agent = Agent::start(&dir.path().join("data"));
+    let agent = start(&dir.path().join("data"));
     let mapping = file(dir.path(), "mapping.toml", MAPPING);
     let secret = add(&agent, "backups", &["--mapping", &mapping]);
     // It needs several records.
@@ -71,7 +90,7 @@ fn unmappable_body_is_stored_listed_and_mapped_again() {
         );
     }
 
-    let agent = agent.crash_and_restart();
+    let agent = crash_and_restart(agent);
     let failed = json_of(&agent, &["inbox", "deliveries", "backups", "--failed"]);
     let [first, second] = &failed["Deliveries"].as_array().unwrap()[..] else {
         panic!("{failed}");
@@ -128,7 +147,7 @@ fn unmappable_body_is_stored_listed_and_mapped_again() {
 #[test]
 fn text_of_a_sender_cannot_control_the_terminal() {
     let dir = tempfile::tempdir().unwrap();
-    let agent = Agent::start(&dir.path().join("data"));
+    let agent = start(&dir.path().join("data"));
     let mapping =
         format!("{MAPPING}title = \"{{{{ body.text }}}}\"\ntime = \"{{{{ body.time }}}}\"\n");
     let secret = add(
@@ -161,7 +180,7 @@ fn text_of_a_sender_cannot_control_the_terminal() {
 #[test]
 fn signature_covers_the_compressed_body_and_size_is_limited_twice() {
     let dir = tempfile::tempdir().unwrap();
-    let agent = Agent::start(dir.path());
+    let agent = start(dir.path());
     let secret = add(&agent, "big", &HMAC);
     let send = |headers: &[(&str, &str)], body: &[u8]| {
         signed(&agent.address, "big", &secret, headers, body)
@@ -203,7 +222,7 @@ fn signature_covers_the_compressed_body_and_size_is_limited_twice() {
 #[test]
 fn secret_rotates_without_a_gap_and_wrong_ones_do_not_lock_out_the_sender() {
     let dir = tempfile::tempdir().unwrap();
-    let agent = Agent::start(&dir.path().join("data"));
+    let agent = start(&dir.path().join("data"));
     let old = add(&agent, "ci", &HMAC);
     let status =
         |secret: &str, body: &str| signed(&agent.address, "ci", secret, &[], body.as_bytes()).0;
@@ -247,15 +266,7 @@ fn secret_rotates_without_a_gap_and_wrong_ones_do_not_lock_out_the_sender() {
 #[test]
 fn own_port_serves_only_deliveries() {
     let dir = tempfile::tempdir().unwrap();
-    let flags = [
-        "--dev",
-        "--http",
-        "127.0.0.1:0",
-        "--inbox-listen",
-        "127.0.0.1:0",
-    ];
-    let agent = Agent::spawn(dir.path(), &flags).unwrap();
-    agent.wait_until_ready();
+    let agent = start_with(dir.path(), &["--inbox-listen", "127.0.0.1:0"], &[]);
     let port = agent.listen_address("inboxes");
     let added = json_of(&agent, &["inbox", "add", "notes"]);
     assert_eq!(added["Url"], format!("http://{port}/v1/inbox/notes"));
@@ -281,9 +292,7 @@ fn own_port_serves_only_deliveries() {
 fn overload_gets_503() {
     let dir = tempfile::tempdir().unwrap();
     let limit = [("TIDINGS_LIMITS_BUFFERED_BYTES", "16MiB")];
-    let flags = ["--dev", "--http", "127.0.0.1:0"];
-    let agent = Agent::spawn_with_variables(dir.path(), &flags, &limit).unwrap();
-    agent.wait_until_ready();
+    let agent = start_with(dir.path(), &[], &limit);
     let secret = add(&agent, "in", &HMAC);
     let body = gzip(&vec![b' '; 1 << 20]).repeat(17);
     let (status, error) = signed(
@@ -306,7 +315,7 @@ fn overload_gets_503() {
 #[test]
 fn removed_inbox_expires_its_alerts_and_leaves_nothing_to_its_successor() {
     let dir = tempfile::tempdir().unwrap();
-    let agent = Agent::start(dir.path());
+    let agent = start(dir.path());
     let firing = notification(&[("DiskFull", true)]);
     let secret = add(&agent, "am", &["--from", "alertmanager"]);
     assert_eq!(

@@ -32,10 +32,11 @@ use relay::RelayInboxes;
 use spool::{DeliverySpool, Destination};
 use store::{INLINE_BYTES_MAX, Mapped, Store, lacks_leader};
 
-/// How long a sender waits for the leader before the spool acknowledges its delivery. Sentry gives up after a second,
-/// and an election can take longer.
-const LEADER_WAIT_MAX: Duration = Duration::from_millis(400);
-/// How long it waits again on a server, in the spool.
+/// Default of [`InboxesConfig::answer_within`]. Sentry gives up after a second, and an election can take longer.
+pub const INBOX_ANSWER_WITHIN: Duration = Duration::from_millis(400);
+/// How long a stopping agent tries to store the last deliveries.
+const STOP_WAIT_MAX: Duration = Duration::from_millis(400);
+/// How long a sender waits again on a server, in the spool.
 const SPOOL_WAIT_MAX: Duration = Duration::from_millis(50);
 /// Large bodies that are verified, decompressed or mapped at the same time.
 const LARGE_BODIES_MAX: usize = 4;
@@ -49,6 +50,8 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 pub struct InboxesConfig {
     /// Whether this agent accepts deliveries. A relay that does not gets no keys.
     pub enabled: bool,
+    /// How long a sender waits for the leader before the spool acknowledges its delivery.
+    pub answer_within: Duration,
     /// Directory of the spool, and of a relay's keys.
     pub directory: PathBuf,
     /// Size limit of the spool.
@@ -107,7 +110,8 @@ impl Inboxes {
                 let enabled = config.as_ref().filter(|it| it.enabled);
                 let file = enabled.map(|it| it.directory.join("keys.json"));
                 let relay = RelayInboxes::new(Arc::clone(upstream), file);
-                (Destination::Servers(Arc::new(relay)), LEADER_WAIT_MAX)
+                let within = enabled.map_or(INBOX_ANSWER_WITHIN, |it| it.answer_within);
+                (Destination::Servers(Arc::new(relay)), within)
             }
         };
         let spool = config.as_ref().map(|config| {
@@ -197,10 +201,10 @@ impl Inboxes {
         {
             let mapped = store.map(active, delivery).await;
             let storing = store_with_leader(store, active, delivery, &mapped);
-            if self.spool.is_none() {
+            let Some(config) = &self.config else {
                 return storing.await;
-            }
-            match timeout(LEADER_WAIT_MAX, storing).await {
+            };
+            match timeout(config.answer_within, storing).await {
                 Ok(Err(error)) if lacks_leader(&error) => {}
                 Ok(result) => return result,
                 Err(_) => {}
@@ -346,7 +350,7 @@ impl InboxTask {
     /// Stores the last deliveries if that is possible at once, and flushes the spool for the next start.
     pub async fn stop(self) {
         self.task.abort();
-        let _ = timeout(LEADER_WAIT_MAX, self.inboxes.store_last_deliveries()).await;
+        let _ = timeout(STOP_WAIT_MAX, self.inboxes.store_last_deliveries()).await;
         if let Some(outbox) = self.inboxes.outbox() {
             outbox.stop().await;
         }
