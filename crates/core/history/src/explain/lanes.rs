@@ -11,6 +11,7 @@ use tidings_timeline::{HistoryError, HistoryReader};
 
 use super::explainer::Explainer;
 use super::names::{object_name, own_object};
+use super::stored_event::StoredEvent;
 use crate::entry_effect::Effect;
 use crate::lines::split_lines;
 use crate::{Order, Question};
@@ -23,6 +24,9 @@ const EARLIER_EVENTS_MAX: usize = 5_000;
 const SPANS_MAX: usize = 200;
 /// Size of one read of the events whose sentences are needed.
 const READ_BYTES: usize = 240 << 10;
+
+/// The state after a deletion, unless a rule names one.
+const DELETED: &str = "deleted";
 
 /// Collects the events of objects, newest first.
 pub(super) struct LaneCollector<'a> {
@@ -44,6 +48,8 @@ struct Draft {
     starts: Vec<Start>,
     /// Whether the state at the start of the range is known, so that older events do not matter.
     is_complete: bool,
+    /// Whether its newest event has put an entry of the state.
+    is_entry: bool,
 }
 
 /// The start of a span.
@@ -117,7 +123,7 @@ impl<'a> LaneCollector<'a> {
         } = match self.rules.status(event) {
             Some(status) if !is_deletion || status.phase == Phase::Ended => status,
             status if is_deletion => ObjectStatus {
-                state: "deleted".into(),
+                state: DELETED.into(),
                 phase: Phase::Ended,
                 instance: status.map(|it| it.instance).unwrap_or_default(),
             },
@@ -142,6 +148,7 @@ impl<'a> LaneCollector<'a> {
                 relation,
                 starts: Vec::new(),
                 is_complete: false,
+                is_entry: !is_deletion && Effect::of(event).is_some(),
             }
         });
         if lane.is_complete {
@@ -168,6 +175,39 @@ impl<'a> LaneCollector<'a> {
         if !(start.is_end && start.time < self.times.start) {
             lane.starts.push(start);
         }
+    }
+
+    /// Ends the lanes of entries for which `deletion_of` finds a later deletion. Without a payload, that has no relations,
+    /// so it was not among the added events.
+    pub(super) fn end_deleted<E>(
+        &mut self,
+        deletion_of: impl Fn(&ObjectName) -> Result<Option<StoredEvent>, E>,
+    ) -> Result<(), E> {
+        for lane in self.lanes.values_mut() {
+            if !lane.is_entry || lane.starts.first().is_none_or(|it| it.is_end) {
+                continue;
+            }
+            let Some(deletion) = deletion_of(&lane.object)? else {
+                continue;
+            };
+            let event = deletion.view();
+            if event.time() < self.times.start {
+                lane.starts.clear();
+            } else if event.time() < self.times.end {
+                let start = Start {
+                    state: DELETED.to_owned(),
+                    tone: Tone::Ended,
+                    is_end: true,
+                    is_deletion: true,
+                    time: event.time(),
+                    index: event.index(),
+                    id: event.id().into_owned(),
+                    sentence: String::new(),
+                };
+                lane.starts.insert(0, start);
+            }
+        }
+        Ok(())
     }
 
     /// The `lanes_max` most important lanes. `has_all_events` is false if older events were not added.

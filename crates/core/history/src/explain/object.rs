@@ -3,7 +3,7 @@
 use std::ops::{ControlFlow, Range};
 
 use memchr::memmem::Finder;
-use tidings_api_types::history::{LaneRelation, Lanes, ObjectHistory, Revision};
+use tidings_api_types::history::{LaneRelation, Lanes, ObjectHistory, ObjectName, Revision};
 use tidings_event::{EventView, Index, Relation, Timestamp, TopicSet, push_json_string};
 
 use super::explainer::{Explainer, only_changes, visible_entry};
@@ -39,13 +39,7 @@ impl Explainer<'_> {
     /// # Errors
     /// The limit is reached, or the history cannot be read.
     pub fn object(&self, question: &ObjectQuestion) -> Result<Option<ObjectHistory>, MomentError> {
-        let wanted = Relation {
-            topic: (&question.topic).into(),
-            namespace: (&question.namespace).into(),
-            key: (&question.key).into(),
-            name: "".into(),
-            is_about: false,
-        };
+        let wanted = object_at(&question.topic, &question.namespace, &question.key);
         let Some(last) = self.last_event(&wanted, Index(u64::MAX))? else {
             return Ok(None);
         };
@@ -97,11 +91,27 @@ impl Explainer<'_> {
                 lanes.add_entry(&event.view(), relation);
             }
         }
+        lanes.end_deleted(|object| self.deletion_of(object))?;
         Ok(lanes.finish(
             self.past.history(),
             question.lanes_max,
             searched.is_complete,
         )?)
+    }
+
+    /// The last event of an object, if that has deleted its entry.
+    fn deletion_of(&self, object: &ObjectName) -> Result<Option<StoredEvent>, MomentError> {
+        let ObjectName {
+            topic,
+            namespace,
+            key,
+            ..
+        } = object;
+        if self.view.entry(topic, namespace, key).is_some() {
+            return Ok(None);
+        }
+        let last = self.last_event(&object_at(topic, namespace, key), Index(u64::MAX))?;
+        Ok(last.filter(|it| Effect::of(&it.view()) == Some(Effect::Deleted)))
     }
 
     fn lane_relation(&self, event: &EventView<'_>, object: &Relation<'_>) -> Option<LaneRelation> {
@@ -188,4 +198,14 @@ fn is_of(event: &EventView<'_>, object: &Relation<'_>) -> bool {
     event.key() == object.key
         && event.topic() == object.topic
         && event.namespace() == object.namespace
+}
+
+fn object_at<'a>(topic: &'a str, namespace: &'a str, key: &'a str) -> Relation<'a> {
+    Relation {
+        topic: topic.into(),
+        namespace: namespace.into(),
+        key: key.into(),
+        name: key.into(),
+        is_about: false,
+    }
 }
