@@ -10,6 +10,8 @@ export default defineConfig({
     target: "es2023",
     modulePreload: false,
     assetsInlineLimit: 0,
+    // The packages of tidings include these notices of the bundled libraries.
+    license: { fileName: "licenses.txt" },
     rollupOptions: {
       output: {
         entryFileNames: "page.js",

@@ -19,6 +19,8 @@ const COPIED: [(&str, &str); 5] = [
     ("deploy/tidings.service", "tidings.service"),
     ("deploy/tidings.toml", "tidings.toml"),
 ];
+/// The licences of the libraries in the web page, which `npm run build` writes.
+const PAGE_LICENCES: &str = "crates/http/web-page/dist/licenses.txt";
 const COMPLETIONS: [(&str, &str); 3] = [
     ("bash", "tidings.bash"),
     ("fish", "tidings.fish"),
@@ -53,7 +55,9 @@ impl Contents {
             fs::write(folder.join("completions").join(file), script + "\n")?;
         }
         let notices = folder.join("LICENSES-libraries.txt");
-        fs::write(&notices, licences::of_libraries(crates)?)?;
+        let of_page = fs::read_to_string(workspace.path(PAGE_LICENCES))?;
+        let of_crates = licences::of_libraries(crates)?;
+        fs::write(&notices, format!("{of_crates}\nThe web page:\n\n{of_page}"))?;
         super::gzip(&notices)?;
         make_readable(folder)?;
         Ok(Self {
