@@ -117,9 +117,11 @@ fn is_indexed(agent: &Agent) -> Result<bool> {
         let value = lines.find_map(|line| line.strip_prefix(name)?.trim().parse::<f64>().ok());
         value.with_context(|| format!("the agent has no metric {name}"))
     };
-    // Both are 0 before the agent has looked at its history.
-    Ok(metric("tidings_history_index_bytes")? > 0.0
-        && metric("tidings_history_unindexed_bytes")? < UNINDEXED_BYTES_MAX)
+    // All are 0 before the agent has looked at its history. The index of the newest segment is only in memory.
+    let on_disk = metric("tidings_history_index_bytes")?;
+    let in_memory = metric("tidings_history_index_memory_bytes")?;
+    let unindexed = metric("tidings_history_unindexed_bytes")?;
+    Ok(on_disk + in_memory > 0.0 && unindexed < UNINDEXED_BYTES_MAX)
 }
 
 /// From the start page to the changed field and the last lines, by mouse, by keyboard and with a team's token.

@@ -28,8 +28,9 @@ pub fn await_indexes(address: SocketAddr) -> Result<f64> {
         };
         let unindexed = metric("tidings_history_unindexed_bytes")?;
         let index_bytes = metric("tidings_history_index_bytes")?;
-        // Both are 0 before the agent has looked at its history.
-        if unindexed < UNINDEXED_BYTES_MAX && index_bytes > 0.0 {
+        let in_memory = metric("tidings_history_index_memory_bytes")?;
+        // All are 0 before the agent has looked at its history. The index of the newest segment is only in memory.
+        if unindexed < UNINDEXED_BYTES_MAX && index_bytes + in_memory > 0.0 {
             return Ok(index_bytes);
         }
         if unindexed != unindexed_before {
