@@ -25,6 +25,7 @@ interface Spans {
     Spans: { Tone: string; Since: string; Until: string | null; Index: number; Id: string; Sentence: string }[];
   }[];
   OmittedLanes: number;
+  More?: boolean;
 }
 
 /** The time for which an alert fired. */
@@ -42,6 +43,8 @@ export interface Alerts {
   /** Errors first, and then the newest. */
   firings: Firing[];
   omitted: number;
+  /** Whether the server reached a limit before the oldest alerts. */
+  isCut?: boolean;
 }
 
 /** Requests the alerts that the chart shows beside the events of a filter. */
@@ -69,7 +72,7 @@ export async function loadAlerts(api: Api, filter: Filter, scope: Scope, signal:
   );
   const rank = ({ severity }: Firing) => Number(severity === "error");
   firings.sort((one, other) => rank(other) - rank(one) || other.fromMs - one.fromMs);
-  return { firings, omitted: body.OmittedLanes };
+  return { firings, omitted: body.OmittedLanes, isCut: body.More === true };
 }
 
 interface Props {
@@ -107,6 +110,7 @@ export function AlertSpans({ alerts, period, width, navigate }: Props): JSX.Elem
         ))}
       </ul>
       {firings.length > LISTED_MAX && <p class="hint">and {formatCount(firings.length - LISTED_MAX)} more</p>}
+      {alerts.isCut && <p class="hint">Older alerts can be missing.</p>}
       {alerts.omitted > 0 && (
         <p class="hint">The chart omits {formatCounted(alerts.omitted, "alert")}. Select a shorter range.</p>
       )}

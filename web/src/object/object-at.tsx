@@ -1,9 +1,9 @@
 import type { JSX } from "preact";
 import { useCallback } from "preact/hooks";
 
-import { queryOf } from "../api/answer";
+import { queryOf, useAnswer } from "../api/answer";
 import { type Api, ApiError } from "../api/api";
-import { describe, eventRef, storedJson } from "../api/event";
+import { describe, eventRef, storedJson, type TimelineEvent } from "../api/event";
 import { type ComparedVersion, type Diff, type ObjectRef, objectParameters } from "../api/object";
 import { useRefreshed } from "../api/use-refreshed";
 import { CopyButton } from "../controls/copy";
@@ -35,6 +35,13 @@ export function ObjectAt({ api, object, route, navigate, onTime }: Props): JSX.E
   const event = (typeof frame === "object" ? frame.Events : []).findLast(
     (event) => event.Topic === Topic && event.Namespace === Namespace && event.Key === Key,
   );
+  // The state keeps the last version when the history has lost it.
+  const { body: entry } = useAnswer<{ ModifyIndex: number; Payload: TimelineEvent["Payload"] }>(
+    api,
+    `/v1/state/${encodeURIComponent(Topic)}/${encodeURIComponent(Key)}`,
+    typeof frame === "string" ? { namespace: Namespace } : undefined,
+  );
+  const kept = !event && entry?.ModifyIndex === version?.Index ? entry : undefined;
   const enter = (text: string) => {
     const moment = text === "" ? "" : parseMoment(text, new Date());
     if (moment !== undefined) onTime(moment);
@@ -60,7 +67,7 @@ export function ObjectAt({ api, object, route, navigate, onTime }: Props): JSX.E
       </header>
       {version === null && <p class="hint">The object did not exist yet.</p>}
       {problem !== "" && <p class="notice">{problem}</p>}
-      {typeof frame === "string" && <p class="notice">{frame}</p>}
+      {kept ? <Json value={kept.Payload} /> : typeof frame === "string" && <p class="notice">{frame}</p>}
       {version?.Deleted && <p class="hint">The object was deleted at {formatDateTime(version.Time)}.</p>}
       {event && (
         <>

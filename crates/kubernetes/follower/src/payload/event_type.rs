@@ -79,9 +79,17 @@ fn new_failure(previous: Json<'_>, current: Json<'_>) -> Option<&'static str> {
     };
     let current = Some(failures(current)).filter(|it| !it.is_empty())?;
     let known = failures(previous);
-    let new = current
-        .iter()
-        .filter(|it| !known.iter().any(|known| known.is_same(it)));
+    // A Pod that stops shows the run before its last one again.
+    let is_earlier = |it: &Failure, known: &Failure| {
+        it.container == known.container
+            && !it.finished_at.is_empty()
+            && it.finished_at < known.finished_at
+    };
+    let new = current.iter().filter(|it| {
+        !known
+            .iter()
+            .any(|known| known.is_same(it) || is_earlier(it, known))
+    });
     new.map(|it| it.kind).min().map(|kind| kind.event_type())
 }
 

@@ -120,7 +120,10 @@ impl<'a> Container<'a> {
     fn crash(&self, pod_spec: Json<'_>, is_stopped: bool) -> Option<Failure> {
         let is_oom = |run: Json<'_>| run.get("reason").is("OOMKilled");
         let run = match self.terminated {
-            current if current.is_set() && (!is_stopped || is_oom(current)) => current,
+            current if is_oom(current) || (!is_stopped && current.get("exitCode").count() != 0) => {
+                current
+            }
+            // Also after a successful run: otherwise the earlier crash would be new again when the Pod stops.
             _ => self.last_terminated,
         };
         let [exit_code, reason, finished_at] = run.pick(["exitCode", "reason", "finishedAt"]);

@@ -23,8 +23,10 @@ const OMITTED_METADATA: [&str; 3] = ["managedFields", "resourceVersion", "selfLi
 /// Fields at any depth that only show that a program is alive: in conditions, and in Leases.
 const HEARTBEATS: [&str; 2] = ["lastHeartbeatTime", "renewTime"];
 /// Parts of the names of annotations that repeat the whole object with its secrets, or that are heartbeats.
-const OMITTED_ANNOTATIONS: [&str; 4] = [
+const OMITTED_ANNOTATIONS: [&str; 6] = [
     "last-applied",
+    "last-handled-configuration",
+    "openshift.io/encoded-deployment-config",
     "kapp.k14s.io/original",
     "objectset.rio.cattle.io/applied",
     "control-plane.alpha.kubernetes.io/leader",
@@ -128,6 +130,14 @@ impl Reducer {
     }
 }
 
+/// Whether an annotation is likely a digest of a Secret, as Helm charts and Reloader add them. Readers could test guesses
+/// against it.
+fn is_digest(annotation: &str) -> bool {
+    annotation.contains("checksum")
+        || annotation.ends_with("hash")
+        || annotation.ends_with("last-reloaded-from")
+}
+
 impl Writer<'_> {
     fn push_separator(&mut self) {
         if !matches!(self.out.last(), Some(b'{' | b'[')) {
@@ -164,6 +174,9 @@ impl Writer<'_> {
             return;
         }
         self.push_name(name);
+        if depth >= DEPTH_MAX {
+            return self.push_value(value, depth);
+        }
         let has_variables = !self.reducer.env_values
             && (matches!(name, "env" | "envVars" | "httpHeaders")
                 || name.ends_with("Env")
@@ -179,7 +192,7 @@ impl Writer<'_> {
                         true => {}
                         false if name == REVISION && writer.topic == "KubeDeployment" => {}
                         // Controllers copy tokens into the annotations of Secrets.
-                        false if writer.topic == "KubeSecret" => {
+                        false if writer.topic == "KubeSecret" || is_digest(name) => {
                             writer.push_hidden_field(name, value)
                         }
                         false => writer.push_field(name, value, depth + 1),

@@ -79,6 +79,10 @@ fn no_secret_is_stored_but_its_change_is_visible() {
                 json!({ "metadata": { "annotations": { "token": value } } }),
             ),
             (
+                "Pod",
+                json!({ "metadata": { "annotations": { "checksum/secret": value, "kopf.zalando.org/last-handled-configuration": value } } }),
+            ),
+            (
                 "ConfigMap",
                 json!({ "data": { "a": value }, "binaryData": { "b": value } }),
             ),
@@ -193,6 +197,17 @@ fn long_strings_deep_values_and_large_objects_are_reduced() {
         stored.is_cut() && stored.payload.len() < 1_000,
         "{}",
         stored.payload
+    );
+
+    let levels = r#"{"annotations":"#.repeat(1_000);
+    let deep = format!(
+        r#"{{"metadata":{{"name":"a"}},"spec":{levels}1{}}}"#,
+        "}".repeat(1_000)
+    );
+    assert!(
+        Record::new(&reducer(), &kind("Widget"), &deep)
+            .unwrap()
+            .is_cut()
     );
 
     let large = json!({ "spec": vec!["0123456789"; OBJECT_BYTES_MAX / 10], "status": { "phase": "Bound" } });

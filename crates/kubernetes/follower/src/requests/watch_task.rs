@@ -189,6 +189,8 @@ impl WatchTask {
                 }
                 Ok(None) => break Ok(()),
                 Err(Error::SilentWatch { after }) => break Err(Stop::Ended(Ending::Silent(after))),
+                // A proxy can accept every watch and cut it at once, while all other requests work.
+                Err(error) if opened_at.elapsed() < WORKING_DURATION_MIN => break Err(error.into()),
                 // If the cause remains, the next request reports it.
                 Err(_) => break Err(Stop::Ended(Ending::Cut)),
             };
@@ -265,7 +267,7 @@ impl WatchTask {
             "DELETED"
                 if self
                     .is_unselected(watch, Json(object).get("metadata"))
-                    .await =>
+                    .await? =>
             {
                 Action::Unselected
             }
@@ -292,9 +294,9 @@ impl WatchTask {
     }
 
     /// Whether a `DELETED` object still exists. Kubernetes also reports so that an object has left the label selector.
-    async fn is_unselected(&self, watch: &Watch, metadata: Json<'_>) -> bool {
+    async fn is_unselected(&self, watch: &Watch, metadata: Json<'_>) -> Result<bool, Error> {
         if watch.label_selector().is_none() || metadata.get("deletionTimestamp").is_set() {
-            return false;
+            return Ok(false);
         }
         // A list needs no further permission.
         let scope = Scope {
@@ -310,7 +312,12 @@ impl WatchTask {
                 .get("uid")
                 == metadata.get("uid")
         };
-        page.is_ok_and(|page| page.items.iter().any(|item| is_same(item)))
+        match page {
+            Ok(page) => Ok(page.items.iter().any(|item| is_same(item))),
+            // Its namespace or its kind is gone.
+            Err(Error::Status(status)) if status.code < 500 && status.code != 429 => Ok(false),
+            Err(error) => Err(error),
+        }
     }
 }
 

@@ -107,6 +107,18 @@ fn each_crash_and_oom_kill_is_one_error() {
 }
 
 #[test]
+fn deletion_of_a_pod_repeats_no_earlier_crash() {
+    let earlier = terminated("Error", 3, 1);
+    for latest in [terminated("Completed", 0, 2), terminated("Error", 3, 2)] {
+        let before = pod(latest, earlier.clone(), 1);
+        let time = json!("2026-01-01T00:01:00Z");
+        let stopping = with(&before, &[("metadata.deletionTimestamp", time)]);
+        let events = describe(&[pod(running(), earlier.clone(), 1), before, stopping]);
+        assert!(events[2].starts_with("Updated "), "{events:?}");
+    }
+}
+
+#[test]
 fn failed_pull_is_one_error_although_its_reason_alternates() {
     let versions = [
         "ContainerCreating",

@@ -1,6 +1,7 @@
 //! `GET /v1/history/count`.
 
 use std::io::Write as _;
+use std::ops::Range;
 use std::str::FromStr;
 
 use axum::extract::RawQuery;
@@ -36,19 +37,10 @@ pub(crate) async fn count(
         ErrorCode::TopInvalid,
         "a number from 1 on",
     )?;
-    let index = |name| {
-        parse_number::<u64>(
-            &query,
-            name,
-            ErrorCode::MomentInvalid,
-            "an index: use since and until for times",
-        )
-    };
-    let (after, before) = (index("after")?, index("before")?);
+    let (after, frames) = parse_frames(&query)?;
     let timeout = parse_timeout(&query)?;
     let mut question = parse_question(&query, &app, &caller).await?;
-    let start = after.map_or(0, |after| after.saturating_add(1));
-    question.frames = Index(start)..Index(before.unwrap_or(u64::MAX));
+    question.frames = frames;
     let json = ask(&app, timeout, move |past, limit| {
         let Counts { groups, searched } = past.count(&question, &grouping, limit)?;
         let notice = find_notice(past, &question, &searched, groups.is_empty(), limit)?;
@@ -83,6 +75,17 @@ fn parse_steps(query: &QueryParameters<'_>) -> Result<Option<Steps>, ApiError> {
         })?;
     let origin = origin.as_unix_micros().div_euclid(1_000_000);
     Ok(Some(Steps { seconds, origin }))
+}
+
+/// Parses `after` and `before`. Returns the former, and the frames between them.
+pub(super) fn parse_frames(
+    query: &QueryParameters<'_>,
+) -> Result<(Option<u64>, Range<Index>), ApiError> {
+    let expected = "an index: use since and until for times";
+    let index = |name| parse_number::<u64>(query, name, ErrorCode::MomentInvalid, expected);
+    let (after, before) = (index("after")?, index("before")?);
+    let start = after.map_or(0, |after| after.saturating_add(1));
+    Ok((after, Index(start)..Index(before.unwrap_or(u64::MAX))))
 }
 
 fn parse_number<T: FromStr>(

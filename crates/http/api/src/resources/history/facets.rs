@@ -7,6 +7,7 @@ use tidings_api_types::history::{Facet, FacetValue, Facets};
 use tidings_event::GroupField;
 use tidings_history::{Counts, Group};
 
+use super::count::parse_frames;
 use super::parameters::{parse_count, parse_fields, parse_question, parse_timeout};
 use super::questions::ask;
 use super::searched::respond_with;
@@ -33,12 +34,13 @@ pub(crate) async fn facets(
         ));
     }
     let top = parse_count(&query, "top", ErrorCode::TopInvalid, TOP_DEFAULT, TOP_MAX)?;
+    let (_, frames) = parse_frames(&query)?;
     let timeout = parse_timeout(&query)?;
     let mut question = parse_question(&query, &app, &caller).await?;
     let facets = ask(&app, timeout, move |past, limit| {
         // All fields count the same events.
         let newest = past.history().newest();
-        question.frames.end = newest.next();
+        question.frames = frames.start..frames.end.min(newest.next());
         let counts = past.count_facets(&question, &fields, limit)?;
         let facets = fields
             .iter()
