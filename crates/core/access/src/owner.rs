@@ -125,7 +125,12 @@ impl Owner {
     }
 
     /// Reads the record of the token, application or issuer. The error is the owner's problem.
-    fn read_credential(&mut self, view: &StateView, now: Timestamp) -> Result<(), String> {
+    fn read_credential(
+        &mut self,
+        view: &StateView,
+        now: Timestamp,
+        reads: bool,
+    ) -> Result<(), String> {
         let accessor = &self.accessor;
         match self.kind {
             OwnerKind::Token => {
@@ -143,7 +148,10 @@ impl Owner {
                 let found = record.and_then(|it| serde_json::from_slice(&it.value).ok());
                 let ApplicationPolicies { policies } =
                     found.ok_or_else(|| format!("{subject} was removed"))?;
-                // Without policies, its role applies, and every role reads all events.
+                // Without policies, its role applies. Every role reads all events, but not every role publishes.
+                if policies.is_empty() && !self.policies.is_empty() && !reads {
+                    return Err(format!("{subject} no longer has policies"));
+                }
                 if !policies.is_empty() {
                     if let Some(lost) = self.policies.iter().find(|it| !policies.contains(it)) {
                         return Err(format!("{subject} no longer has the policy {lost}"));
@@ -223,7 +231,7 @@ impl Ownership {
     /// The owner at this time.
     pub fn owner(&self, view: &StateView, now: Timestamp) -> Owner {
         let mut owner = Owner::new(&self.accessor, &self.policies);
-        owner.problem = owner.read_credential(view, now).err();
+        owner.problem = owner.read_credential(view, now, self.reads).err();
         if owner.policies.is_empty() {
             return owner;
         }

@@ -100,7 +100,7 @@ impl ActiveInbox {
         ActiveInbox {
             verifier: Arc::new(Verifier::new(&stored.keys(mapping.as_ref().ok()))),
             owner: stored.owner(view, now),
-            has_state: (mapping.as_ref()).is_ok_and(|it| !it.state_topics().is_empty()),
+            has_state: (mapping.as_ref()).is_ok_and(Mapping::has_state),
             access: access_records(view),
             stored,
             mapping,

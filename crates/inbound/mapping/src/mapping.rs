@@ -97,6 +97,11 @@ impl Mapping {
         literal_topics(self.0.rules.iter().filter(|rule| rule.state.is_some()))
     }
 
+    /// Whether some of its events change entries of the state, also in topics that an expression selects.
+    pub fn has_state(&self) -> bool {
+        self.0.rules.iter().any(|rule| rule.state.is_some())
+    }
+
     /// Whether a header can have a credential. It must not be stored, and expressions cannot read it.
     pub fn is_secret_header(&self, name: &str) -> bool {
         let schemes = self.0.authentication.iter();

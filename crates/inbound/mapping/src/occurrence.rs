@@ -159,7 +159,10 @@ impl Occurrence {
         let fires = match self.phase {
             // The resolution of the previous occurrence was not sent, for example during a silence.
             Phase::Firing if is_later && has_start => true,
-            Phase::Firing => (is_later || is_same) && new.level != self.level,
+            // A spool or a retry can bring an earlier delivery again.
+            Phase::Firing => {
+                (is_later || is_same) && new.level != self.level && new.seen >= self.seen
+            }
             Phase::Resolved => is_later || (is_same && self.is_older_than(LATE_REPEAT_S, new.seen)),
             Phase::Expired => is_later || is_same,
         };

@@ -374,6 +374,8 @@ async fn facet_value_selects_exactly_its_events() {
             }
         }
     }
+    let range = get(&server, "facets?by=topic&namespace=*&after=2&before=6").await;
+    assert_eq!(range["Facets"][0]["Total"], 3);
     let selection = "namespace=*&include=topic=Job&include=topic=Node&exclude=namespace=data";
     let facets = get(&server, &format!("facets?by=topic,type&top=1&{selection}")).await;
     let columns = ["/Values/0/Value", "/Values/0/Count", "/Other", "/Distinct"];

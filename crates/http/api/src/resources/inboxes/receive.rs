@@ -1,7 +1,7 @@
 //! `POST /v1/inbox/{name}`: authenticates a sender, and accepts its delivery.
 
 use std::io::Read as _;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use axum::body::Body;
 use axum::extract::{Request, State};
@@ -11,6 +11,7 @@ use flate2::bufread::MultiGzDecoder;
 use http::{HeaderValue, StatusCode, header};
 use tidings_api_types::ErrorCode;
 use tidings_api_types::inboxes::{DeliveryAccepted, DeliveryResult, INBOX_BODY_BYTES_MAX};
+use tidings_event::Timestamp;
 use tidings_inboxes::{Delivery, Refusal};
 use tokio::time::sleep;
 use ulid::Ulid;
@@ -54,7 +55,7 @@ pub(crate) async fn receive(State(app): State<Arc<App>>, request: Request) -> Re
         name: (parts.uri.path().strip_prefix(DELIVERY_PREFIX)).unwrap_or_default(),
         delivery: Delivery {
             id: Ulid::generate(),
-            time: now(),
+            time: unique_now(),
             node: app.config.node_name.clone(),
             address: peer.map(|peer| peer.0),
             headers: parts.headers,
@@ -69,6 +70,18 @@ pub(crate) async fn receive(State(app): State<Arc<App>>, request: Request) -> Re
         Ok(accepted) => accepted_response(&accepted),
         Err(error) => Box::pin(reception.refuse(error, peer)).await,
     }
+}
+
+/// The time of receipt. It differs for each delivery at this agent, because mappings can use it as an ID.
+fn unique_now() -> Timestamp {
+    /// A clock that is further behind the last receipt was set back.
+    const LEAD_MICROS_MAX: i64 = 1_000_000;
+    static LAST: Mutex<i64> = Mutex::new(0);
+    let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
+    let micros = now().as_unix_micros();
+    let is_used = (0..LEAD_MICROS_MAX).contains(&(*last - micros));
+    *last = if is_used { *last + 1 } else { micros };
+    Timestamp::from_unix_micros(*last)
 }
 
 fn accepted_response(accepted: &DeliveryAccepted) -> Response {
@@ -221,4 +234,15 @@ fn too_large(verb: &str) -> ApiError {
     let message =
         format!("the body {verb} more than {limit} MiB: let the sender send less at once");
     ApiError::new(ErrorCode::DeliveryTooLarge, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_of_receipt_ascend() {
+        let times: Vec<_> = (0..10_000).map(|_| unique_now().as_unix_micros()).collect();
+        assert!(times.is_sorted_by(|one, next| one < next));
+    }
 }
