@@ -147,6 +147,18 @@ fn alert_without_a_start_fires_once_for_each_level() {
     assert_eq!(record.due(1_000 * HOUR), None);
 }
 
+#[test]
+fn levels_that_a_spool_sends_again_add_no_event() {
+    let mapping = "[defaults]\nkey = 'k'\nstate = { firing = 'true', level = '{{ body.level }}' }";
+    let (mapping, mut record) = (Mapping::parse(mapping).unwrap(), Record::default());
+    let actions = [(0, 1), (1, 2), (0, 1), (1, 2)].map(|(minute, level)| {
+        let events = map(&mapping, &[], &json!({ "level": level })).unwrap();
+        record.receive(minute, &events[0])
+    });
+    use Action::{Nothing, Put};
+    assert_eq!(actions, [Put, Put, Nothing, Nothing]);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
