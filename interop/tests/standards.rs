@@ -18,9 +18,10 @@ use serde_json::Value;
 use tidings_interop::{Agent, AgentOptions, Response, RunningProgram, path_from_env};
 
 const JSON: &str = "application/json";
+const INBOX_SECRET: &str = "0123456789abcdef0123";
 
 /// Requests for all operations, with the type of their body. `URL` is that of a webhook, `INDEX` that of an event with
-/// reporters, and `ATTEMPT` an attempt to send an event to the webhook `seen`.
+/// reporters, `ATTEMPT` an attempt to send an event to the webhook `seen`, and `DELIVERY` the last delivery to an inbox.
 const REQUESTS: &[(&str, &str, &str, &str)] = &[
     (
         "POST",
@@ -189,6 +190,32 @@ const REQUESTS: &[(&str, &str, &str, &str)] = &[
     ("GET", "/v1/counters/c", "", ""),
     ("GET", "/v1/counters/none", "", ""),
     ("DELETE", "/v1/counters/c", "", ""),
+    (
+        "PUT",
+        "/v1/inboxes/i",
+        JSON,
+        r#"{"Mapping":"[defaults]\nkey = '{{ body.db }}'","Authentication":[{"Scheme":"token","Header":"X-Key"}],"Secret":"SECRET"}"#,
+    ),
+    ("PUT", "/v1/inboxes/i", JSON, r#"{"From":"none"}"#),
+    ("GET", "/v1/inboxes", "", ""),
+    ("GET", "/v1/inboxes/i", "", ""),
+    ("GET", "/v1/inboxes/none", "", ""),
+    (
+        "POST",
+        "/v1/inboxes/i/try",
+        JSON,
+        r#"{"Body":"eyJkYiI6ImEifQ=="}"#,
+    ),
+    ("POST", "/v1/inbox/i", JSON, r#"{"db":"a"}"#),
+    ("PUT", "/v1/inbox/i", JSON, "{"),
+    ("GET", "/v1/inboxes/i/deliveries", "", ""),
+    ("GET", "/v1/inboxes/i/failed", "", ""),
+    ("GET", "/v1/inboxes/i/failed/DELIVERY", "", ""),
+    ("POST", "/v1/inboxes/i/failed/retry", "", ""),
+    ("DELETE", "/v1/inboxes/i/failed", "", ""),
+    ("GET", "/v1/inbox-relay/keys", "", ""),
+    ("POST", "/v1/inbox-relay/deliveries", JSON, "{}"),
+    ("DELETE", "/v1/inboxes/i", "", ""),
     ("GET", "/v1/gluster/settings", "", ""),
     (
         "PUT",
@@ -296,16 +323,23 @@ fn check_all(
     let attempt = attempt(agent, webhook)?.to_string();
     let mut succeeded = BTreeSet::new();
     let mut faults = Vec::new();
+    let mut delivery = "none".to_owned();
     for &(method, target, content_type, body) in REQUESTS {
-        let headers = [("Content-Type", content_type)];
+        let headers = [("Content-Type", content_type), ("X-Key", INBOX_SECRET)];
         let headers = if content_type.is_empty() {
             &[]
         } else {
             &headers[..]
         };
         let body = body.replace("URL", &format!("http://{webhook}/"));
-        let target = &target.replace("INDEX", &index).replace("ATTEMPT", &attempt);
+        let body = body.replace("SECRET", INBOX_SECRET);
+        let target = target.replace("INDEX", &index).replace("ATTEMPT", &attempt);
+        let target = &target.replace("DELIVERY", &delivery);
         let response = agent.request(method, target, headers, body.as_bytes())?;
+        if target.starts_with("/v1/inbox/") && response.status < 300 {
+            let accepted: Value = serde_json::from_slice(&response.body)?;
+            delivery = accepted["Id"].as_str().context("no ID")?.to_owned();
+        }
         if let Err(fault) = check(api, method, target, &response) {
             faults.push(fault.to_string());
         }
@@ -397,7 +431,8 @@ fn start(name: &str, config: &str, arguments: &[&str]) -> Result<Agent> {
 #[test]
 fn agents_respond_as_the_openapi_description_says() -> Result<()> {
     let webhook = start_webhook()?;
-    let allow = "[delivery]\nallow = [\"127.0.0.1/32\"]\n";
+    // A delivery that is only spooled cannot be requested at once.
+    let allow = "[delivery]\nallow = [\"127.0.0.1/32\"]\n[inboxes]\nanswer_within = \"5s\"\n";
     let mut server = start("server", allow, &["--server", "--bootstrap-expect", "1"])?;
     let description = server.get_json("/v1/openapi.json")?;
     let api = DescribedApi::new(description.clone());
