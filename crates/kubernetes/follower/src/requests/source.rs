@@ -1,14 +1,18 @@
 use std::future::Future;
-use std::sync::Arc;
+use std::panic::resume_unwind;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use tidings_kubernetes_client::{Client, Error};
+use tidings_platform::DedicatedRuntime;
 use tidings_settings::DAY;
 use tidings_source::{
     FollowerState, FollowerStatus, Host, ListRequest, Listings, MissedObject, ObjectRead, Scope,
     Settings, Source, SourceMetric, UpstreamError, source_metrics,
 };
 use tokio::sync::mpsc;
+use tokio_util::task::AbortOnDropHandle;
+use tracing::Instrument as _;
 
 use super::discovery::follow_kinds;
 use super::lists::list_objects;
@@ -49,6 +53,19 @@ impl KubernetesSource {
     }
 }
 
+/// Runs requests beside the agent's other work, because parsing and reducing objects takes much CPU time. Dropping the
+/// future cancels them.
+async fn on_own_threads<T: Send + 'static>(
+    requests: impl Future<Output = T> + Send + 'static,
+) -> T {
+    static RUNTIME: LazyLock<DedicatedRuntime> =
+        LazyLock::new(|| DedicatedRuntime::start("kubernetes"));
+    let task = AbortOnDropHandle::new(RUNTIME.spawn(requests.in_current_span()));
+    // The runtime never ends, so only a panic can end the task early.
+    task.await
+        .unwrap_or_else(|error| resume_unwind(error.into_panic()))
+}
+
 impl Source for KubernetesSource {
     type Model = Kubernetes;
     type Tracker = KubernetesTracker;
@@ -73,9 +90,9 @@ impl Source for KubernetesSource {
             reducer,
             updates,
         );
-        async move {
+        on_own_threads(async move {
             following.await;
-        }
+        })
     }
 
     fn list(
@@ -87,13 +104,13 @@ impl Source for KubernetesSource {
         let reducer = Reducer::new(&tracker.values_key, &self.config);
         let (client, watches) = (self.client.clone(), tracker.to_list());
         let hidden_namespaces = tracker.hidden_namespaces.clone();
-        async move {
+        on_own_threads(async move {
             Ok(Listings {
                 listings: list_objects(&client, &reducer, watches, &request).await,
                 hidden_namespaces,
                 ..Listings::default()
             })
-        }
+        })
     }
 
     async fn read(&self, _object: &MissedObject<Kubernetes>) -> Result<ObjectRead, UpstreamError> {
