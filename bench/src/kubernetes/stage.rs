@@ -25,6 +25,8 @@ const BACKLOG_MAX: usize = 10_000;
 
 /// The ring of the newest frames would fill up to its limit, whatever the source of the events.
 const CONFIG: &str = "[broker]\nring_bytes = '4MiB'\n[timeline]\nstate_bytes_max = '16GiB'\n";
+/// Between two watches, [`Stage::send`] has no back pressure, and would outrun the apiserver's log.
+const WATCH_TIMEOUT: &str = "watch_timeout = '30m'\n";
 
 /// Removes the data of its agents when it is dropped.
 pub struct Stage {
@@ -61,7 +63,9 @@ impl Stage {
         let (file, url) = (self.folder.join("tidings.toml"), self.apiserver.address());
         fs::write(
             &file,
-            format!("{CONFIG}[kubernetes]\nenabled = {follows}\naddress = '{url}'\n"),
+            format!(
+                "{CONFIG}[kubernetes]\nenabled = {follows}\naddress = '{url}'\n{WATCH_TIMEOUT}"
+            ),
         )?;
         let arguments: [OsString; 3] = ["--dev".into(), "--config".into(), file.into()];
         let (folder, data) = (self.folder.join("agent"), self.folder.join("data"));

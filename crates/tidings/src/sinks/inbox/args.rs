@@ -136,9 +136,9 @@ pub struct SettingArgs {
     /// File with your own mapping, in TOML; '' for none
     #[arg(long, value_name = "FILE")]
     mapping: Option<String>,
-    /// How the sender authenticates, instead of as the preset or mapping says (repeatable): token,
-    /// token:HEADER, basic, standard-webhooks, hmac:HEADER[,prefix=TEXT][,encoding=base64][,timestamp=HEADER],
-    /// or default
+    /// How the sender authenticates, overriding the preset or mapping (repeatable): token, token:HEADER, basic,
+    /// standard-webhooks, hmac:HEADER or default. After hmac:HEADER can follow ,prefix=TEXT ,encoding=base64 and
+    /// ,timestamp=HEADER
     #[arg(long = "auth", value_name = "SCHEME", value_parser = parse_scheme)]
     schemes: Vec<Schemes>,
     /// The secret, instead of a generated one; @FILE reads it from a file
