@@ -83,6 +83,8 @@ fn describe_explanations(api: &mut Api) {
         .query::<String>("by", "Up to 8 fields, as in /v1/history/count. Each is counted by itself.")
         .required()
         .query_with("top", "Number of values of each field.", json!({ "type": "integer", "minimum": 1, "maximum": 1000, "default": 10 }))
+        .query::<u64>("after", "Count only frames after this index.")
+        .query::<u64>("before", "Count only frames before this index.")
         .with_timeout()
         .question()
         .returns::<Facets>();
