@@ -3,7 +3,7 @@
 //! - [`demo_steps`] is the small cluster of `tidings agent --dev --demo`, with complete objects, their state and an
 //!   [`incident`].
 //! - A [`Generator`] yields the requests of one team of a large cluster, for `cargo xtask day` and `cargo xtask bench
-//!   history`, and for each event a [`Fact`], which says what the event is about.
+//!   history`, and for each event a [`Fact`], which describes its subject.
 
 mod demo;
 mod fact;

@@ -77,7 +77,7 @@ export function findExcerpt(event: TimelineEvent, pattern: RegExp): string | und
     }
     return undefined;
   };
-  /** A match in a value says more than one in a name. */
+  /** A match in a field's value ranks above one in its name. */
   let isNamed = false;
   const { Sentence = "", Subject = "", Node: about = "" } = Summary ?? {};
   const found = search("", [

@@ -12,7 +12,7 @@ import { formatElapsed } from "../text/nanoseconds";
 import { percentOf, type TimeScale } from "./time-scale";
 import { comparisonOf, describeVersion } from "./version";
 
-/** The last characters of a name are never cut off, since they tell the instances of one workload apart. */
+/** The last characters of a name are never cut off, because they distinguish the instances of a workload. */
 const NAME_END = 6;
 
 /** The room that a sign and a text need in a span. */

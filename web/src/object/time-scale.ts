@@ -12,7 +12,7 @@ export interface TimeScale {
   untilMs: number;
 }
 
-/** A time as it is in the page's address, such as `1h` or RFC 3339. `undefined` if it is empty, invalid or an index. */
+/** Parses a time of the page's address, such as `1h` or RFC 3339. `undefined` if it is empty, invalid or an index. */
 export function millisOf(time: string, now: Date): number | undefined {
   const moment = time === "" ? undefined : parseMoment(time, now);
   return moment === undefined || /^\d+$/.test(moment) ? undefined : Date.parse(moment);

@@ -3,7 +3,7 @@ import { describeChange } from "../difference/field-changes";
 import { truncate } from "../text/escape";
 import { shortenIds } from "../text/ids";
 
-/** What the server says about a version, without the object's name before the colon, or else the type of its event. */
+/** The server's sentence for a version, without the object's name before the colon, or else the type of its event. */
 export function sentenceOf({ Sentence, Type }: Version): string {
   return shortenIds(truncate(Sentence.replace(/^[^·]*?: /, "") || Type, 200));
 }

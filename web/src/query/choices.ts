@@ -20,7 +20,7 @@ export function normalizeChoice(choice: string): string {
 export function describeChoice(choice: string): { field: string; text: string } {
   const [field, json] = splitChoice(choice);
   if (json === "null" || json === '""') return { field, text: json === "null" ? "(missing)" : "(none)" };
-  // Numbers stay as they are written, since parsing would round large ones.
+  // Keeps the text of a number, because JSON.parse would round large integers.
   return { field, text: json.startsWith('"') ? (JSON.parse(json) as string) : json };
 }
 

@@ -3,7 +3,7 @@ const SHORT_LENGTH = 8;
 /** UUIDs, and hexadecimal IDs from 24 characters on, such as commits and digests. A long decimal number is no ID. */
 const LONG_ID = /(?<![\da-z])(?:[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}|(?=\d*[a-f])[\da-f]{24,})(?![\da-z])/gi;
 
-/** A Unix time that is followed by a short ID, which alone tells objects apart: `report/dispatch-1798303053-0cc62003`. */
+/** A Unix time that is followed by a short ID, which is unique by itself: `report/dispatch-1798303053-0cc62003`. */
 const TIME_OF_ID = /(?<=-)\d{10}-(?=[\da-f]{8}(?![\da-z]))/g;
 
 /** Shortens the long IDs in a text. An ID stays whole if that would remove a part of a match of a pattern in `kept`. */

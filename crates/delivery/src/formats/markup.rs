@@ -129,7 +129,8 @@ impl Markup {
                 (Markup::Slack, '&') => escaped.push_str("&amp;"),
                 (Markup::Slack, '<') => escaped.push_str("&lt;"),
                 (Markup::Slack, '>') => escaped.push_str("&gt;"),
-                // Markdown shows entities in code as they are, but Mattermost translates Slack's <!channel> even there.
+                // Markdown does not decode entities in a code block, so a separator escapes these characters.
+                // Otherwise Mattermost would turn Slack's <!channel> into a mention, even in code.
                 (_, '`' | '<') => escaped.extend([c, SEPARATOR]),
                 (_, '@') if !before.is_ascii_alphanumeric() => escaped.extend([c, SEPARATOR]),
                 (_, c) if c != '\t' && is_invisible(c) => escaped.push(' '),

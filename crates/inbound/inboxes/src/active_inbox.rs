@@ -29,7 +29,7 @@ pub enum DeliveryFailure {
     /// A later version has stored the mapping.
     #[error("this server cannot use the inbox's mapping")]
     Mapping(#[source] InboxError),
-    /// The owner's token has ended. The text says how.
+    /// The owner has lost its access. Contains the reason, such as a revoked token.
     #[error(
         "the inbox's owner has no access, because {0}: run tidings inbox mod with a token that has"
     )]
@@ -226,7 +226,7 @@ fn identity_of(delivery: &Delivery) -> u128 {
 // === impl InboxCache ===
 
 impl InboxCache {
-    /// Finds an inbox as it is in this state.
+    /// Finds an inbox in this view of the state.
     pub fn find(&self, view: &StateView, name: &str, now: Timestamp) -> Option<Arc<ActiveInbox>> {
         let version = view.record(&StoredInbox::record_name(name))?.version;
         let known = self.0.read().get(name).cloned();

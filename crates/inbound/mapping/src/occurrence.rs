@@ -17,8 +17,8 @@ use tidings_event::{Severity, Timestamp};
 use crate::mapped_event::{Expiry, MappedEvent, StateChange};
 use crate::payload::{self, Phase};
 
-/// For this long after a resolution, a notification that the same occurrence fires is a late repeat. Later it is
-/// believed: Alertmanager also resolves an alert when it loses contact with Prometheus.
+/// For this long after a resolution, a notification that the same occurrence fires is a late repeat. Later the
+/// alert fires again, because Alertmanager also resolves an alert when it loses contact with Prometheus.
 const LATE_REPEAT_S: u64 = 3_600;
 
 /// How long an alert is remembered after its end, as long as IDs are by default.

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! An object becomes an entry of the state. Its version is a digest of what is stored, so a heartbeat is no change, for
-//! a watch or for a list. An Event is only published, and the position of its watch tells whether it is stored.
+//! a watch or for a list. An Event is only published, and the cursor of its watch marks it as stored.
 
 mod change;
 mod config;

@@ -10,7 +10,7 @@ use crate::demo::day::{Micros, SECOND};
 /// The job's `min_healthy_time`.
 const HEALTHY_AFTER: Micros = 10 * SECOND;
 
-/// A service as it is when its latest story ends.
+/// The state of a service after its latest story.
 pub(super) struct Service {
     pub(super) job: Job,
     pub(super) allocations: Vec<Allocation>,
