@@ -42,7 +42,8 @@ pub fn facets(visit: &Visit<'_>, mut random: Random) -> Result<usize> {
         random.pick(&Topic::ALL),
     );
     let target = format!(
-        "/v1/history/facets?by=severity,topic&exclude=topic={}&since={}&until={}&{}",
+        "/v1/history/facets?by=severity,topic&top={}&exclude=topic={}&since={}&until={}&{}",
+        Topic::ALL.len(),
         excluded.name(),
         rfc3339(times.start),
         rfc3339(times.end),
