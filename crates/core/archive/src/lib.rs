@@ -1,0 +1,1 @@
+//! The part of the history that is in object storage.

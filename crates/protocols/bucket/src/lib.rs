@@ -1,0 +1,1 @@
+//! Reads and writes objects in S3-compatible storage or a directory.
