@@ -20,7 +20,6 @@
 //! The proposer, the engine and the state machine run as tasks on the caller's runtime, so that a single
 //! event needs no thread switch between queue, disk and response.
 
-mod archive;
 mod config;
 mod data_dir;
 mod engine;
@@ -32,17 +31,13 @@ mod proposing;
 mod read_only;
 mod recovery;
 mod replica;
+mod snapshot_file;
 mod status;
 mod storage;
 #[cfg(test)]
 mod store_suite;
 mod transport;
 
-pub use archive::{
-    RestoreScope, Restored, SaveHistory, SnapshotFileError, SnapshotInfo,
-    create_cluster_from_snapshot, snapshot_inspect, snapshot_inspect_state,
-    snapshot_with_changed_records, snapshot_without_history,
-};
 pub use config::{
     Clock, DiskLimits, LogCompression, PeersConfig, PeersLimits, QueueLimits, ReplicaConfig,
     VerifyHistory,
@@ -59,6 +54,11 @@ pub use read_only::{DirectoryLock, ReadOnlyTimeline};
 pub use recovery::{FormerServer, Recovered, Recovery, RecoveryError};
 pub use replica::Replica;
 pub use replica::members::{ChangeError, ReadError};
+pub use snapshot_file::{
+    RestoreScope, Restored, SaveHistory, SnapshotFileError, SnapshotInfo,
+    create_cluster_from_snapshot, snapshot_inspect, snapshot_inspect_state,
+    snapshot_with_changed_records, snapshot_without_history,
+};
 pub use status::{Member, MemberRole, PeersStatus, ReplicaStatus, Role, WaitsFor};
 pub use transport::stream::{PeerStream, TcpTransport, Transport};
 pub use transport::tls::{PeersTls, TlsError};

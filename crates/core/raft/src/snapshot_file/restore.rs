@@ -7,7 +7,7 @@ use tidings_timeline::{
 };
 use tokio::{io::AsyncRead, time};
 
-use super::{SnapshotFileError, SnapshotInfo, blocking, read::ArchiveReader};
+use super::{SnapshotFileError, SnapshotInfo, blocking, read::FileReader};
 use crate::{error::ProposeError, replica::Replica};
 
 /// Commands are grouped up to this size: a small part of the limit, so that commands of other clients
@@ -78,13 +78,13 @@ impl Replica {
     where
         R: AsyncRead + Unpin + Send,
     {
-        let mut archive = ArchiveReader::open(reader, state_bytes_max).await?;
-        let timeline = archive.header.timeline;
+        let mut file = FileReader::open(reader, state_bytes_max).await?;
+        let timeline = file.header.timeline;
         self.check_timeline(timeline, scope)?;
-        let target = archive.read_state().await?.view();
-        while archive.next_segment_data().await?.is_some() {}
-        let snapshot = archive.info()?;
-        drop(archive);
+        let target = file.read_state().await?.view();
+        while file.next_segment_data().await?.is_some() {}
+        let snapshot = file.info()?;
+        drop(file);
 
         let mut restorer = Restorer {
             replica: self,

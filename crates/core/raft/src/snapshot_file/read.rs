@@ -39,12 +39,12 @@ where
     R: AsyncRead + Unpin + Send,
     T: Send,
 {
-    let mut archive = ArchiveReader::open(reader, STATE_BYTES_MAX).await?;
-    let state = archive.read_state().await?.view();
+    let mut file = FileReader::open(reader, STATE_BYTES_MAX).await?;
+    let state = file.read_state().await?.view();
     let found = inspect(&state);
     drop(state);
-    while archive.next_segment_data().await?.is_some() {}
-    Ok((archive.info()?, found))
+    while file.next_segment_data().await?.is_some() {}
+    Ok((file.info()?, found))
 }
 
 /// Copies a snapshot without its history: a restore only needs the state. Does not read the history;
@@ -58,12 +58,12 @@ where
     R: AsyncRead + Unpin + Send,
     W: AsyncWrite + Unpin + Send,
 {
-    let mut archive = ArchiveReader::open(reader, STATE_BYTES_MAX).await?;
+    let mut file = FileReader::open(reader, STATE_BYTES_MAX).await?;
     let header = Header {
-        oldest: archive.header.frame.saturating_add(1),
+        oldest: file.header.frame.saturating_add(1),
         segments: 0,
         history_bytes: 0,
-        ..archive.header.clone()
+        ..file.header.clone()
     };
     let failed = SnapshotFileError::Write;
     let mut blocks = BlockWriter::start(writer).await.map_err(failed)?;
@@ -72,7 +72,7 @@ where
         .write_block(kind::HEADER, &body)
         .await
         .map_err(failed)?;
-    while let Some(piece) = archive.next_state_piece().await? {
+    while let Some(piece) = file.next_state_piece().await? {
         blocks
             .write_block(kind::STATE, &piece)
             .await
@@ -83,7 +83,7 @@ where
 }
 
 /// Reads a snapshot file as a stream.
-pub(super) struct ArchiveReader<R> {
+pub(super) struct FileReader<R> {
     blocks: BlockReader<R>,
     pub header: Header,
     pub segments: Vec<SegmentDigest>,
@@ -104,12 +104,9 @@ pub(super) struct SegmentData {
     pub bytes: Bytes,
 }
 
-impl<R: AsyncRead + Unpin + Send> ArchiveReader<R> {
+impl<R: AsyncRead + Unpin + Send> FileReader<R> {
     /// Reads the header and the segment list. Rejects a state larger than `state_bytes_max`.
-    pub async fn open(
-        reader: R,
-        state_bytes_max: u64,
-    ) -> Result<ArchiveReader<R>, SnapshotFileError> {
+    pub async fn open(reader: R, state_bytes_max: u64) -> Result<FileReader<R>, SnapshotFileError> {
         let mut blocks = BlockReader::start(reader).await?;
         let at = blocks.offset();
         let header: Header = match blocks.read_block().await? {
@@ -141,7 +138,7 @@ impl<R: AsyncRead + Unpin + Send> ArchiveReader<R> {
                 return Err(blocks.damaged("there are more segments than the header lists"));
             }
         };
-        let mut archive = ArchiveReader {
+        let mut file = FileReader {
             blocks,
             header,
             segments,
@@ -151,8 +148,8 @@ impl<R: AsyncRead + Unpin + Send> ArchiveReader<R> {
             segment: 0,
             offset: 0,
         };
-        archive.check_header()?;
-        Ok(archive)
+        file.check_header()?;
+        Ok(file)
     }
 
     fn check_header(&mut self) -> Result<(), SnapshotFileError> {
@@ -178,7 +175,7 @@ impl<R: AsyncRead + Unpin + Send> ArchiveReader<R> {
         }
     }
 
-    /// Reads and decodes the state. Call this once, before [`ArchiveReader::next_segment_data`].
+    /// Reads and decodes the state. Call this once, before [`FileReader::next_segment_data`].
     pub async fn read_state(&mut self) -> Result<StateMachine, SnapshotFileError> {
         let (sender, mut receiver) = state_channel::new();
         let decoding = blocking(move || Ok(StateMachine::restore_from(&mut receiver)?));

@@ -12,7 +12,7 @@ use tidings_store::{
 use tidings_timeline::{StateMachine, TimelineId};
 use tokio::io::AsyncRead;
 
-use super::{STATE_BYTES_MAX, SnapshotFileError, SnapshotInfo, blocking, read::ArchiveReader};
+use super::{STATE_BYTES_MAX, SnapshotFileError, SnapshotInfo, blocking, read::FileReader};
 use crate::{
     data_dir::{
         identity,
@@ -44,8 +44,8 @@ pub async fn create_cluster_from_snapshot<R>(
 where
     R: AsyncRead + Unpin + Send,
 {
-    let mut archive = ArchiveReader::open(reader, STATE_BYTES_MAX).await?;
-    let last = archive.header.snapshot_head()?.last;
+    let mut file = FileReader::open(reader, STATE_BYTES_MAX).await?;
+    let last = file.header.snapshot_head()?.last;
     let last = last.ok_or(SnapshotFileError::EmptyTimeline)?;
     let data_dir = data_dir.to_owned();
     let data = blocking({
@@ -54,10 +54,10 @@ where
     })
     .await?;
     let offer = SnapshotOffer {
-        state_bytes: archive.header.state_bytes,
-        state_crc: archive.header.state_crc,
-        frame: Index(archive.header.frame),
-        segments: archive.segments.clone(),
+        state_bytes: file.header.state_bytes,
+        state_crc: file.header.state_crc,
+        frame: Index(file.header.frame),
+        segments: file.segments.clone(),
     };
     let start = move |incoming: &mut IncomingSnapshot| {
         // An earlier attempt may have left files of another snapshot.
@@ -66,7 +66,7 @@ where
     };
     let mut incoming = with_incoming(IncomingSnapshot::new(&data_dir), start).await?;
     let mut offset = 0;
-    while let Some(piece) = archive.next_state_piece().await? {
+    while let Some(piece) = file.next_state_piece().await? {
         let at = offset;
         offset += piece.len() as u64;
         let writing = move |incoming: &mut IncomingSnapshot| {
@@ -76,15 +76,15 @@ where
     }
     let state = incoming.state()?;
     let timeline = blocking(move || Ok(StateMachine::restore_from(&mut state.reader())?)).await?;
-    archive.check_state(&timeline)?;
-    while let Some(data) = archive.next_segment_data().await? {
+    file.check_state(&timeline)?;
+    while let Some(data) = file.next_segment_data().await? {
         let writing = move |incoming: &mut IncomingSnapshot| {
             let file = IncomingFile::Segment(data.first);
             incoming.write(file, data.offset, &data.bytes).map(drop)
         };
         incoming = with_incoming(incoming, writing).await?;
     }
-    let info = archive.info()?;
+    let info = file.info()?;
     let new_cluster = NewCluster {
         node_id: tidings_platform::random(),
         node_name: node_name.to_owned(),

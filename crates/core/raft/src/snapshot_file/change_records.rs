@@ -7,7 +7,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use super::{
     Header, STATE_BYTES_MAX, SnapshotFileError, blocking,
     blocks::kind,
-    read::ArchiveReader,
+    read::FileReader,
     save::{measure, write_state},
 };
 
@@ -26,9 +26,9 @@ where
     R: AsyncRead + Unpin + Send,
     W: AsyncWrite + Unpin + Send,
 {
-    let mut archive = ArchiveReader::open(reader, STATE_BYTES_MAX).await?;
-    let mut timeline = archive.read_state().await?;
-    let time = Timestamp::from_unix_micros(archive.header.made);
+    let mut file = FileReader::open(reader, STATE_BYTES_MAX).await?;
+    let mut timeline = file.read_state().await?;
+    let time = Timestamp::from_unix_micros(file.header.made);
     let state = blocking(move || {
         let group = change(&timeline.view()).into_bytes();
         let batch = Batch {
@@ -44,11 +44,11 @@ where
     let header = Header {
         state_bytes,
         state_crc,
-        ..archive.header.clone()
+        ..file.header.clone()
     };
-    let mut blocks = write_state(writer, &header, &archive.segments, state).await?;
+    let mut blocks = write_state(writer, &header, &file.segments, state).await?;
     let failed = SnapshotFileError::Write;
-    while let Some(data) = archive.next_segment_data().await? {
+    while let Some(data) = file.next_segment_data().await? {
         blocks
             .write_block(kind::SEGMENT_DATA, &data.bytes)
             .await
