@@ -35,6 +35,10 @@ pub struct ArchivedSegment {
     pub digest: Sha256Digest,
     /// The beginning of the digest of its object.
     pub tag: ObjectTag,
+    /// Where its search index begins in the object.
+    pub search_index_offset: u64,
+    /// Size of its search index; 0 if the object has none.
+    pub search_index_bytes: u64,
 }
 
 impl ArchivedSegment {

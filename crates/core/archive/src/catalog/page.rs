@@ -47,6 +47,8 @@ struct StoredSegment {
     times: [i64; 4],
     digest: [u8; 32],
     tag: [u8; 8],
+    search_index_offset: u64,
+    search_index_bytes: u64,
 }
 
 impl Page {
@@ -101,6 +103,8 @@ impl From<&ArchivedSegment> for StoredSegment {
             times: times.map(Timestamp::as_unix_micros),
             digest: segment.digest.0,
             tag: segment.tag.0,
+            search_index_offset: segment.search_index_offset,
+            search_index_bytes: segment.search_index_bytes,
         }
     }
 }
@@ -121,6 +125,8 @@ impl From<&StoredSegment> for ArchivedSegment {
             latest_event,
             digest: DigestPrefix(stored.digest),
             tag: DigestPrefix(stored.tag),
+            search_index_offset: stored.search_index_offset,
+            search_index_bytes: stored.search_index_bytes,
         }
     }
 }
