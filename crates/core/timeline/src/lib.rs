@@ -26,6 +26,7 @@ mod item_stream;
 mod outcome;
 mod publisher_sequences;
 mod records;
+mod replay;
 mod reports;
 mod settings;
 mod snapshot;
@@ -50,6 +51,7 @@ pub use records::{
     RECORD_NAME_BYTES_MAX, RECORD_VALUE_BYTES_MAX, RECORDS_MAX, Record, RecordChange, RecordError,
     RecordKind,
 };
+pub use replay::ReplayError;
 pub use reports::{REPORT_WINDOW_S, Report};
 pub use settings::{RetentionSettings, Settings};
 pub use snapshot::CapturedState;
