@@ -198,7 +198,8 @@ impl<'a> PartBuilder<'a> {
                 });
             });
             shapes.push(Shape {
-                fingerprint: (self.rules.fingerprint(&topic, &r#type) & !1) | u64::from(is_change),
+                fingerprint: (self.rules.fingerprint(&source, &topic, &r#type) & !1)
+                    | u64::from(is_change),
                 namespace: namespace.into_owned(),
                 topic: topic.into_owned(),
                 r#type: r#type.into_owned(),

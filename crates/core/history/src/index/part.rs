@@ -116,7 +116,7 @@ impl Part {
 
 /// A number that changes with any rule: a registered one, or a built-in one after an upgrade.
 pub(super) fn version_of(rules: &Rules) -> u64 {
-    rules.id() ^ rules.fingerprint("", "")
+    rules.version()
 }
 
 impl Parts {

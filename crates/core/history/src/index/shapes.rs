@@ -50,7 +50,7 @@ impl Shape {
     }
 
     pub(super) fn has_rules(&self, rules: &Rules) -> bool {
-        self.fingerprint >> 1 == rules.fingerprint(&self.topic, &self.r#type) >> 1
+        self.fingerprint >> 1 == rules.fingerprint(&self.source, &self.topic, &self.r#type) >> 1
     }
 
     pub(super) fn encode_severity(severity: Severity) -> u8 {
