@@ -264,7 +264,7 @@ impl Counting {
         let skipped_to = match &error {
             HistoryError::Gap { oldest } => oldest.previous(),
             HistoryError::Damaged { index, .. } => from.max(*index),
-            HistoryError::Read { .. } => self.position,
+            HistoryError::Read { .. } | HistoryError::Archive { .. } => self.position,
         };
         let skipped_to = skipped_to.clamp(self.position, view.index);
         // Frames from before the start would not have counted.

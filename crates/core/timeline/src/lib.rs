@@ -28,6 +28,7 @@ mod publisher_sequences;
 mod records;
 mod replay;
 mod reports;
+mod search_index;
 mod settings;
 mod snapshot;
 mod snapshot_format;
@@ -44,7 +45,10 @@ pub use broker::{
 pub use command::{CommandGroup, EncodedCommands, EntryChange};
 pub use command_check::{CommandsError, check_commands};
 pub use frame_batch::{FrameBatch, Routes};
-pub use history_reader::{HistoryError, HistoryRead, HistoryReadBackwards, HistoryReader, Segment};
+pub use history_reader::{
+    ArchiveFailure, ArchivedSegment, HistoryError, HistoryRead, HistoryReadBackwards,
+    HistoryReader, Segment,
+};
 pub use outcome::{Outcome, Rejection};
 pub use publisher_sequences::SequenceNumber;
 pub use records::{
@@ -53,6 +57,7 @@ pub use records::{
 };
 pub use replay::ReplayError;
 pub use reports::{REPORT_WINDOW_S, Report};
+pub use search_index::{SearchIndex, SearchIndexSource};
 pub use settings::{RetentionSettings, Settings};
 pub use snapshot::CapturedState;
 pub use snapshot_format::RestoreError;
