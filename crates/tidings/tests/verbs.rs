@@ -120,6 +120,17 @@ fn published_events_are_streamed() {
     assert!(agent.ok(&by_words).contains("Done"));
 }
 
+/// Without the mark, `--at` takes an event for a possible change if it is stored in the millisecond of its `Id`.
+#[test]
+fn generated_id_marks_the_event_as_only_published() {
+    let data = tempfile::tempdir().unwrap();
+    let agent = Agent::start(data.path());
+    let printed = agent.ok(&["publish", "T", "t", "--key", "k", "--output", "json"]);
+    let published: Value = serde_json::from_str(&printed).unwrap();
+    let mark = tidings_event::IdMark::of_id(published["Id"].as_str().unwrap());
+    assert_eq!(mark, Some(tidings_event::IdMark::Published));
+}
+
 #[test]
 fn same_id_is_published_once() {
     let data = tempfile::tempdir().unwrap();

@@ -61,7 +61,7 @@ pub use publishing::publish_stream::{
     Acknowledgement, Acknowledgements, PublishStreamConfig, Refused, SenderNumbers, StreamClosed,
     TransactionSender,
 };
-pub use publishing::transaction::{Transaction, TransactionError};
+pub use publishing::transaction::{Transaction, TransactionError, new_event_id};
 pub use received::Received;
 pub use reqwest::Url;
 pub use state::at::{PastStatePage, PastStatePages};

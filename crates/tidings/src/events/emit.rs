@@ -11,7 +11,6 @@ use tidings_client::{Emitter, Transaction};
 use tidings_event::{OwnedNewEvent, Severity};
 use tidings_gluster::{GlusterEvent, TextLineError};
 use tokio::net::UnixStream;
-use ulid::Ulid;
 
 use crate::events::publish::SPOOLED;
 use crate::failure::UsageError;
@@ -142,7 +141,6 @@ impl LocalEvent {
                 ))
             })?;
         let mut event = OwnedNewEvent::new(topic, event_type);
-        event.id = Some(Ulid::generate().to_string());
         if let Some(key) = key.or(pairs.first().map(|(_, value)| *value)) {
             key.clone_into(&mut event.key);
         }

@@ -11,10 +11,9 @@ use tidings_event::Index;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::time::{Instant, sleep, timeout_at};
-use ulid::Ulid;
 
 use crate::backoff::Backoff;
-use crate::publishing::transaction::Transaction;
+use crate::publishing::transaction::{Transaction, new_event_id};
 
 /// First and longest delay before a retry.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
@@ -101,7 +100,7 @@ impl Emitter {
     /// # Errors
     /// [`EmitError`]
     pub async fn emit_text(&mut self, text: &str) -> Result<Published, EmitError> {
-        let line = json!({ "Id": Ulid::generate().to_string(), "Line": text });
+        let line = json!({ "Id": new_event_id(), "Line": text });
         self.send_line(line.to_string().as_bytes()).await
     }
 
@@ -190,7 +189,7 @@ mod tests {
 
     #[tokio::test]
     async fn emitter_retries_until_the_event_is_accepted() {
-        let path = std::env::temp_dir().join(format!("{}.sock", Ulid::generate()));
+        let path = std::env::temp_dir().join(format!("{}.sock", ulid::Ulid::generate()));
         let listener = UnixListener::bind(&path).unwrap();
         let mut emitter = Emitter::new(&path, Duration::from_secs(60));
         let (received, published) = tokio::join!(

@@ -48,7 +48,7 @@ impl Transaction {
             if number > 0 {
                 line.push(b',');
             }
-            event.id.get_or_insert_with(fresh_id);
+            event.id.get_or_insert_with(new_event_id);
             serde_json::to_writer(&mut line, &event).map_err(TransactionError::Json)?;
         }
         line.extend_from_slice(b"]}");
@@ -147,8 +147,10 @@ impl TryFrom<OwnedNewEvent> for Transaction {
     }
 }
 
-/// A ULID that marks its event as not changing the state.
-fn fresh_id() -> String {
+/// A new `Id` for an event: a ULID that marks the event as not changing the state.
+///
+/// With a plain ULID, questions about an earlier state cannot always distinguish the event from a change.
+pub fn new_event_id() -> String {
     let mut id = Ulid::generate().to_string();
     id.replace_range(IdMark::PLACE, IdMark::Published.text());
     id
@@ -169,7 +171,7 @@ impl<'a> Members<'a> {
 
     /// Appends the event to `out`, with an id and a namespace.
     fn write_event(&self, namespace: Option<&str>, out: &mut Vec<u8>) {
-        let fresh_id = (!self.has("Id")).then(|| quoted(&fresh_id()));
+        let fresh_id = (!self.has("Id")).then(|| quoted(&new_event_id()));
         let namespace = namespace.filter(|_| !self.has("Namespace")).map(quoted);
         let added = [("Id", &fresh_id), ("Namespace", &namespace)];
         let mut separator = b'{';

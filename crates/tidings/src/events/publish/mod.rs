@@ -9,10 +9,9 @@ use std::time::Duration;
 use anyhow::Context as _;
 use clap::Args;
 use serde_json::value::RawValue;
-use tidings_client::{Client, ClientConfig, Transaction};
+use tidings_client::{Client, ClientConfig, Transaction, new_event_id};
 use tidings_event::{OwnedNewEvent, Severity};
 use tidings_text_file::{plain_syntax, read, read_from};
-use ulid::Ulid;
 
 use crate::failure::UsageError;
 use crate::options::stated_severity::with_severity;
@@ -139,7 +138,7 @@ fn build_event(args: PublishArgs, namespace: Option<&str>) -> anyhow::Result<Own
         namespace.clone_into(&mut event.namespace);
     }
     event.filter_keys = (!args.filter_keys.is_empty()).then_some(args.filter_keys);
-    event.id = Some(args.id.unwrap_or_else(|| Ulid::generate().to_string()));
+    event.id = Some(args.id.unwrap_or_else(new_event_id));
     if let Some(payload) = &args.payload {
         event.payload = read_payload(payload)?;
     }
