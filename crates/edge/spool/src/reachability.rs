@@ -77,10 +77,33 @@ impl ServerReachability {
     pub fn set_unreachable(&self, reason: String) {
         self.state
             .send_replace(Reachability::Unreachable(reason.clone()));
-        // The same failure comes with other durations, and with the servers in another order.
-        let words: BTreeSet<&str> = reason.split(|c: char| !c.is_alphabetic()).collect();
-        if self.logged_reasons.lock().record(&words).is_some() {
+        if self.logged_reasons.lock().record(&words(&reason)).is_some() {
             tracing::warn!(reason, "cannot reach a server; events stay in the spool");
         }
+    }
+}
+
+/// What identifies a failure. It recurs with other numbers and units, and with the servers in another order.
+fn words(reason: &str) -> BTreeSet<&str> {
+    let parts = reason.split(|c: char| !c.is_alphanumeric());
+    let is_word = |part: &&str| part.chars().all(char::is_alphabetic);
+    parts.filter(is_word).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn duration_does_not_make_a_failure_new() {
+        let refused = words("gave up after 5 attempts in 874.2ms: Connection refused");
+        assert_eq!(
+            refused,
+            words("gave up after 6 attempts in 1.2s: Connection refused")
+        );
+        assert_ne!(
+            refused,
+            words("gave up after 5 attempts in 1.2s: timed out")
+        );
     }
 }
