@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 
 /// A test that lacks a program prints this and the program's name; `tidings_interop::missing_requirement` writes it.
 const MISSING: &str = "cannot run here without ";
+/// How much of a failed test's output the summary repeats.
+const FAILURE_LINES_MAX: usize = 6;
+const FAILURE_LINE_CHARS_MAX: usize = 300;
 
 /// How many tests ended how.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -17,6 +20,8 @@ pub struct Tally {
 #[derive(Debug, Default)]
 pub struct Results {
     pub tally: Tally,
+    /// The name of each failed test, and the lines from its panic or error on.
+    pub failures: Vec<(String, Vec<String>)>,
     /// Test programs that started and did not print a result yet.
     unfinished: u64,
     /// Test programs that printed a result.
@@ -44,12 +49,25 @@ impl Results {
             self.tally.add(result);
         } else if let Some(name) = line.strip_prefix("---- ") {
             self.failed_test = name.strip_suffix(" stdout ----").map(str::to_owned);
-        } else if let Some(test) = &self.failed_test
-            && let Some((_, rest)) = line.split_once(MISSING)
-        {
-            let program = rest.split([':', '"']).next().unwrap_or(rest);
-            let test = (self.finished, test.clone());
-            self.missing.insert(test, program.to_owned());
+            let failure = self.failed_test.clone().map(|name| (name, Vec::new()));
+            self.failures.extend(failure);
+        } else if let Some(test) = &self.failed_test {
+            if let Some((_, rest)) = line.split_once(MISSING) {
+                let program = rest.split([':', '"']).next().unwrap_or(rest);
+                let test = (self.finished, test.clone());
+                self.missing.insert(test, program.to_owned());
+            }
+            self.keep_for_summary(line);
+        }
+    }
+
+    fn keep_for_summary(&mut self, line: &str) {
+        let Some((_, lines)) = self.failures.last_mut() else {
+            return;
+        };
+        let is_cause = line.contains(" panicked at ") || line.starts_with("Error: ");
+        if (is_cause || !lines.is_empty()) && lines.len() < FAILURE_LINES_MAX {
+            lines.push(line.chars().take(FAILURE_LINE_CHARS_MAX).collect());
         }
     }
 
@@ -63,6 +81,7 @@ impl Results {
     /// Count the tests that lack a program as not run; the number of them by program.
     pub fn set_aside(&mut self) -> BTreeMap<String, u64> {
         self.tally.failed -= self.missing.len() as u64;
+        self.failures.clear();
         let mut programs = BTreeMap::new();
         for program in std::mem::take(&mut self.missing).into_values() {
             *programs.entry(program).or_default() += 1;
@@ -135,6 +154,26 @@ test result: FAILED. 1 passed; 1 failed; 0 ignored; 0 measured; 0 filtered out; 
             BTreeMap::from([("nomad".to_owned(), 1)])
         );
         assert_eq!((results.tally.passed, results.tally.failed), (1, 0));
+    }
+
+    #[test]
+    fn failure_has_the_name_of_the_test_and_its_cause() {
+        let results = read(
+            "---- starts stdout ----
+             a line of the log
+             thread 'starts' (7) panicked at src/lib.rs:1:1:
+             no leader
+             test result: FAILED. 0 passed; 1 failed",
+        );
+        let (name, lines) = &results.failures[0];
+        assert_eq!(name, "starts");
+        assert_eq!(
+            lines,
+            &[
+                "thread 'starts' (7) panicked at src/lib.rs:1:1:",
+                "no leader"
+            ]
+        );
     }
 
     #[test]

@@ -22,6 +22,8 @@ pub struct Steps {
     missing: BTreeMap<String, u64>,
     /// The command that installs each missing program.
     remedies: BTreeMap<String, String>,
+    /// The name and the cause of each failed test.
+    failures: Vec<(String, Vec<String>)>,
 }
 
 struct Step {
@@ -112,6 +114,7 @@ impl Steps {
                 *self.missing.entry(program).or_default() += tests;
             }
         }
+        self.failures.append(&mut results.failures);
         if run.is_ok() && results.tally.passed == 0 {
             run = Err(anyhow::anyhow!("it ran no test"));
         }
@@ -157,6 +160,10 @@ impl Steps {
             let counted = step.counted();
             sum.passed += counted.passed;
             sum.failed += counted.failed;
+        }
+        for (test, cause) in &self.failures {
+            println!("  failed test: {test}");
+            cause.iter().for_each(|line| println!("      {line}"));
         }
         for (program, tests) in &self.missing {
             let remedy = self.remedies.get(program).map_or("", String::as_str);

@@ -15,8 +15,19 @@ use crate::child::run_all_lines;
 /// Programs that run at once, for each processor.
 const PROGRAMS_PER_PROCESSOR: usize = 2;
 /// The programs that take longest. They start first, so that no processor is idle at the end.
-const SLOWEST: [&str; 9] = [
-    "serf", "packages", "crash", "delivery", "cluster", "logs", "page", "disk", "gluster",
+const SLOWEST: [&str; 12] = [
+    "page",
+    "serf",
+    "packages",
+    "crash",
+    "archive",
+    "delivery",
+    "cluster",
+    "logs",
+    "kubernetes",
+    "sdk",
+    "nomad_cluster",
+    "gluster",
 ];
 
 /// A test program that cargo has built.
