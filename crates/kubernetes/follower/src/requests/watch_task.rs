@@ -15,7 +15,7 @@ use tokio::time::sleep;
 use super::lists::Pages;
 use crate::change::Action;
 use crate::kind::ObjectKind;
-use crate::payload::json::Json;
+use crate::payload::json::{Json, lossy_text};
 use crate::payload::record::Record;
 use crate::payload::reducer::Reducer;
 use crate::update::{Ending, Opening, Start, Update, WatchUpdate};
@@ -248,8 +248,7 @@ impl WatchTask {
     }
 
     async fn parse(&self, watch: &Watch, line: &[u8]) -> Result<WatchUpdate, Stop> {
-        let line =
-            std::str::from_utf8(line).map_or_else(|_| String::from_utf8_lossy(line), Cow::Borrowed);
+        let line = lossy_text(line);
         let line: WatchLine<'_> = match serde_json::from_str(&line) {
             Ok(line) => line,
             // The text of the error can quote the line, which can have a secret.
