@@ -21,4 +21,15 @@ type Summary struct {
 	Subject string
 	// Node is the node that the event is about, if any.
 	Node string
+	// Change is true for a change, such as a new version of a job, and false for a routine update of a status.
+	Change bool
+	// Output is what a program has printed, such as the last lines of a failed task.
+	Output []Output
+}
+
+// Output has lines that a program has printed. They can contain control characters.
+type Output struct {
+	// Name is the field of the payload, such as "Stderr".
+	Name string
+	Text string
 }

@@ -7,7 +7,22 @@ from typing import Any, Literal, TypedDict
 Severity = Literal["info", "warning", "error"]
 
 
-class Summary(TypedDict):
+class Output(TypedDict):
+    """Lines that a program has printed. They can contain control characters."""
+
+    #: The field of the payload, such as ``Stderr``.
+    Name: str
+    Text: str
+
+
+class _SummaryExtras(TypedDict, total=False):
+    #: Present for a change, such as a new version of a job, and absent for a routine update of a status.
+    Change: bool
+    #: What a program has printed, such as the last lines of a failed task.
+    Output: list[Output]
+
+
+class Summary(_SummaryExtras):
     """What the server derives from an event by the rules of its source."""
 
     #: ``Title`` and ``Details`` on one line. Empty if no rule describes the event.
