@@ -4,8 +4,6 @@
 //! Frames contain the changes of entries and the Ids of events. They do not contain records, settings, report keys or
 //! sequence numbers, which stay as they were.
 
-use std::borrow::Cow;
-
 use thiserror::Error;
 use tidings_event::{EventView, FrameView, IdMark, Index, RouteHash, Timestamp};
 use ulid::Ulid;
@@ -38,18 +36,17 @@ impl StateMachine {
         self.index = found;
         self.segment_bytes = 0;
         for event in frame.events() {
-            match (IdMark::of(event), event.id()) {
-                (Some(IdMark::Created | IdMark::Put), _) => self.replay_put(event, time),
-                (Some(IdMark::Deleted), _) => {
+            match IdMark::of(event) {
+                Some(IdMark::Created | IdMark::Put) => self.replay_put(event, time),
+                Some(IdMark::Deleted) => {
                     let name = self.replayed_name(event);
                     self.remove_entry(&name);
                     self.set_topic_index(name.topic, found);
                 }
-                // Generated, so no publisher repeats it.
-                (Some(IdMark::Published), Cow::Borrowed(_)) => {}
-                (_, id) => {
+                // Clients mark their Ids too, so a publisher may repeat any of these.
+                Some(IdMark::Published) | None => {
                     let namespace = RouteHash::of_text(&event.namespace());
-                    let key = self.dedupe.key(id_hash(&id), namespace);
+                    let key = self.dedupe.key(id_hash(&event.id()), namespace);
                     self.dedupe.remember(key, found, time);
                 }
             }

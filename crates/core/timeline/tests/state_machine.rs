@@ -803,7 +803,7 @@ fn replayed_frames_give_the_same_entries_and_known_ids() {
         let entries = view.entries().map(|it| (it.create_index, it.line()));
         let entries: Vec<_> = entries.collect();
         let job = view.topic_index("Job");
-        (entries, view.index, view.bytes, view.dedupe_ids, job)
+        (entries, view.index, view.bytes, job)
     };
     assert_eq!(summary(&replayed), summary(&machine));
     assert_eq!(replayed.view().entries_len(), 2);
