@@ -12,11 +12,13 @@ mod memory_bucket;
 pub mod names;
 mod segment;
 mod status;
+mod successor;
 
 pub use bucket::{Bucket, BucketError, BucketErrorKind, ObjectInfo, Operation};
 pub use catalog::{Catalog, CatalogError, CatalogTotals, SEGMENTS_MAX};
 pub use config::ArchiveConfig;
 pub use digest::{DigestError, DigestPrefix, ObjectTag, Sha256Digest};
 pub use memory_bucket::{Fault, MemoryBucket, MemoryTraffic};
-pub use segment::ArchivedSegment;
+pub use segment::{ArchivedSegment, timeline_text};
 pub use status::ArchiveStatus;
+pub use successor::{Successor, successors};

@@ -70,14 +70,22 @@ impl ArchivedSegment {
 }
 
 /// A timeline's ID as a ULID. Few readers of JSON keep a number of 128 bits.
-mod timeline_text {
+pub mod timeline_text {
     use serde::{Deserialize, Deserializer, Serializer, de};
     use tidings_timeline::TimelineId;
 
+    /// Writes the ID.
+    ///
+    /// # Errors
+    /// Those of the serializer.
     pub fn serialize<S: Serializer>(id: &TimelineId, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(id)
     }
 
+    /// Reads the ID.
+    ///
+    /// # Errors
+    /// If the value is not a ULID.
     pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<TimelineId, D::Error> {
         let id = crate::names::timeline_of_folder(&String::deserialize(deserializer)?);
         id.ok_or_else(|| de::Error::custom("expected the ID of a timeline"))
