@@ -22,7 +22,7 @@ fn planned_bytes(agent: usize, events: u64) -> u64 {
         return at_start + buffered_requests + rings;
     }
     let (state, ids) = (MIB, 50 * events.min(1_000_000));
-    let (ring, history_reads, queue) = (64 * MIB, 32 * MIB, 16 * MIB);
+    let (ring, history_reads, queue) = (16 * MIB, 32 * MIB, 16 * MIB);
     let (indexes, read_buffers) = ((16 * events).min(64 * MIB), 29 * MIB);
     // The day's questions have few groups, and it has no counters.
     let (index_cache, indexing, questions) = (64 * MIB, 40 * MIB, 10 * MIB);
