@@ -1,28 +1,21 @@
 //! Finds the events of a part that can match a question.
 
+mod text;
+
 use std::cell::OnceCell;
 use std::ops::Range;
 use std::sync::Arc;
 
 use fixedbitset::FixedBitSet;
-use memchr::memmem::Finder;
 use tidings_event::{Attribute, Condition, GroupField, Index, Needle};
 
 use super::column::{Chunk, Column};
-use super::dictionary::{BLOCK_EVENTS, find_tokens, may_have};
-use super::ids::IdPattern;
 use super::keys;
-use super::part::{Section, Unusable};
+use super::part::{Layout, Section, Unusable};
 use super::plan::{Match, Plan, needs_postings, shape_match};
-use super::postings::read_list;
+use super::postings::{read_list, split_table};
 use super::reader::PartReader;
 use super::shapes::{Shape, Shapes};
-use super::tokens::{Piece, is_code, pieces};
-
-/// A piece that more tokens of a topic have counts as present in all its blocks.
-const TOKENS_MAX: usize = 512;
-/// With fewer events left, reading them costs less than searching the dictionaries.
-const FEW_EVENTS: usize = 16;
 
 /// The events of a part that can match.
 pub(crate) struct Selection {
@@ -52,8 +45,7 @@ impl PartReader<'_> {
         plan: &Plan<'_>,
         frames: &Range<Index>,
     ) -> Result<Option<Selection>, Unusable> {
-        let (earliest, latest) = self.part.header.micros;
-        if latest < plan.micros.start || earliest >= plan.micros.end {
+        if !plan.overlaps(self.part.header.micros) {
             return Ok(None);
         }
         let selector = Selector {
@@ -67,11 +59,14 @@ impl PartReader<'_> {
         let column = self.frames()?;
         events.insert_range(column.first_event(frames.start)..column.first_event(frames.end));
         selector.narrow(&plan.address, &mut events)?;
-        if selector.has_rules && needs_postings(&plan.content) && !events.is_clear() {
-            let mut partly_hidden = selector.partly_hidden(&events)?;
+        if needs_postings(&plan.content) && !events.is_clear() {
+            let mut kept = selector.partly_hidden(&events)?;
+            if plan.has_relations {
+                kept.union_with(&selector.outdated(&events)?);
+            }
             selector.narrow(&plan.content, &mut events)?;
-            partly_hidden.grow(events.len());
-            events.union_with(&partly_hidden);
+            kept.grow(events.len());
+            events.union_with(&kept);
         }
         match events.is_clear() {
             true => Ok(None),
@@ -84,7 +79,8 @@ impl PartReader<'_> {
 struct Selector<'a> {
     part: &'a PartReader<'a>,
     plan: &'a Plan<'a>,
-    /// Whether the part was built with the question's rules. Otherwise it knows nothing about the content.
+    /// Whether the part was built with the question's rules. Otherwise severities, nodes and sentences of some shapes are
+    /// outdated.
     has_rules: bool,
     shapes: OnceCell<(Arc<Shapes>, Column)>,
     /// The block of each event. Blocks are numbered through all topics.
@@ -133,14 +129,14 @@ impl Selector<'_> {
         let mut any = FixedBitSet::with_capacity(events.len());
         if !others.is_empty() {
             let may_match =
-                |shape: &Shape| others.iter().any(|it| shape_match(it, shape) != Match::No);
+                |shape: &Shape| others.iter().any(|it| self.meets(it, shape) != Match::No);
             any = self.with_shape(events, may_match)?;
         }
         for alternative in with_postings {
             let mut of_alternative = events.clone();
             self.narrow(alternative, &mut of_alternative)?;
             if alternatives.len() > 1 && !of_alternative.is_clear() {
-                let may_match = |shape: &Shape| shape_match(alternative, shape) != Match::No;
+                let may_match = |shape: &Shape| self.meets(alternative, shape) != Match::No;
                 of_alternative = self.with_shape(&of_alternative, may_match)?;
             }
             any.union_with(&of_alternative);
@@ -150,109 +146,40 @@ impl Selector<'_> {
     }
 
     fn narrow_to_key(&self, key: &str, events: &mut FixedBitSet) -> Result<(), Unusable> {
-        // Without the section, the digests of the frames rule out more than the rest of the index.
-        let Some(list) = keys::find(&self.part.section(Section::KeyHashes)?, key) else {
-            events.clear();
-            return Ok(());
-        };
+        let hash = keys::hash_of(key);
         let mut of_key = FixedBitSet::with_capacity(events.len());
-        let postings = self.part.section(Section::KeyPostings)?;
-        read_list(&postings, list, |run| of_key.insert_range(run));
+        // Without the sections, the digests of the frames rule out more than the rest of the index.
+        if self.part.part.header.layout == Layout::Compact {
+            let shard = self.part.section(Section::KeyShard(keys::shard_of(hash)))?;
+            let (postings, hashes) = split_table(&shard);
+            if let Some(list) = keys::find(hashes, hash) {
+                read_list(postings, list, |run| of_key.insert_range(run));
+            }
+        } else {
+            let hashes = self.part.section(Section::KeyHashes)?;
+            if let Some(list) = keys::find(hashes.as_chunks().0, hash) {
+                let postings = self.part.section(Section::KeyPostings)?;
+                read_list(&postings, list, |run| of_key.insert_range(run));
+            }
+        }
         events.intersect_with(&of_key);
         Ok(())
     }
 
-    fn narrow_to_text(&self, needle: &Needle, events: &mut FixedBitSet) -> Result<(), Unusable> {
-        let has = |section| self.part.part.has(section);
-        let id_pattern = IdPattern::of(needle);
-        // The number of hidden events that are left must not decide what happens.
-        let are_few = !self.plan.filter.is_limited() && events.count_ones(..) < FEW_EVENTS;
-        if are_few || !has(Section::Words) || (id_pattern.is_some() && !has(Section::Ids)) {
-            return Ok(());
+    /// Those of `events` whose rules have changed since the part was built.
+    fn outdated(&self, events: &FixedBitSet) -> Result<FixedBitSet, Unusable> {
+        match self.has_rules {
+            true => Ok(FixedBitSet::new()),
+            false => self.with_shape(events, |shape| !self.is_current(shape)),
         }
-        let mut pieces = pieces(needle);
-        pieces.retain(|piece| has(Section::Codes) || !is_code(piece.text));
-        let mut found = FixedBitSet::with_capacity(events.len());
-        match self.blocks_with_all(&pieces)? {
-            None => return Ok(()),
-            Some(blocks) if blocks.is_clear() => {}
-            Some(blocks) => {
-                let block_of = self.blocks()?;
-                for chunk in Chunk::all_of(events) {
-                    let block_of = &block_of[chunk.first_event()..];
-                    found.as_mut_slice()[chunk.word] =
-                        chunk.retain(|at| blocks[block_of[at] as usize]);
-                }
-            }
-        }
-        if let Some(pattern) = id_pattern {
-            pattern.find(&self.part.section(Section::Ids)?, |it| found.insert(it));
-        }
-        events.intersect_with(&found);
-        Ok(())
     }
 
-    /// The blocks that have each of the pieces. `None` if there are no pieces.
-    fn blocks_with_all(&self, pieces: &[Piece<'_>]) -> Result<Option<FixedBitSet>, Unusable> {
-        let mut all: Option<FixedBitSet> = None;
-        for piece in pieces {
-            let mut blocks = self.blocks_with(piece)?;
-            if let Some(all) = &all {
-                blocks.intersect_with(all);
-            }
-            if all.insert(blocks).is_clear() {
-                break;
-            }
-        }
-        Ok(all)
+    fn is_current(&self, shape: &Shape) -> bool {
+        self.has_rules || shape.has_rules(self.plan.rules())
     }
 
-    /// The blocks that have a piece, among the topics that the caller may read entirely.
-    fn blocks_with(&self, piece: &Piece<'_>) -> Result<FixedBitSet, Unusable> {
-        let mut dictionaries = Vec::new();
-        // The trigrams are those of all topics.
-        if self.plan.filter.is_limited()
-            || !self.part.part.has(Section::Trigrams)
-            || may_have(&self.part.section(Section::Trigrams)?, piece)
-        {
-            dictionaries.push((0, self.part.section(Section::Words)?, Section::WordPostings));
-        }
-        if is_code(piece.text) {
-            dictionaries.push((1, self.part.section(Section::Codes)?, Section::CodePostings));
-        }
-        if dictionaries.is_empty() {
-            return Ok(FixedBitSet::new());
-        }
-        let shapes = self.part.shapes()?;
-        let mut blocks =
-            FixedBitSet::with_capacity(shapes.topics.iter().map(|it| it.blocks()).sum());
-        let finder = Finder::new(piece.text);
-        for (kind, dictionary, postings) in dictionaries {
-            let mut end = 0;
-            for topic in &shapes.topics {
-                let first = end;
-                end += topic.blocks();
-                let shape = &shapes.shapes[topic.shape as usize];
-                if shape_match(&self.plan.address, shape) == Match::No
-                    || self.plan.visibility(shape) != Match::Yes
-                {
-                    continue;
-                }
-                let tokens = find_tokens(&dictionary, &topic.tokens[kind], piece, &finder);
-                let tokens: Vec<usize> = tokens.take(TOKENS_MAX).collect();
-                if tokens.len() == TOKENS_MAX {
-                    blocks.insert_range(first..end);
-                } else if !tokens.is_empty() {
-                    let postings = self.part.section(postings)?;
-                    for token in tokens {
-                        read_list(&postings, token, |run| {
-                            blocks.insert_range(first + run.start..first + run.end)
-                        });
-                    }
-                }
-            }
-        }
-        Ok(blocks)
+    fn meets(&self, condition: &Condition, shape: &Shape) -> Match {
+        shape_match(condition, shape, self.is_current(shape))
     }
 
     /// Those of `events` in topics of which the caller may see only some keys. They are read whatever their content.
@@ -297,21 +224,19 @@ impl Selector<'_> {
         possible: &mut FixedBitSet,
         certain: &mut FixedBitSet,
     ) -> Result<(), Unusable> {
-        if !self.has_rules {
-            certain.clear();
-            return Ok(());
-        }
         let values = self.plan.filter.values();
         let names = self.part.node_names()?;
         let matches: Vec<Match> = names
             .iter()
             .map(|it| values.accepts_node(it).into())
             .collect();
-        let partly_hidden = self.partly_hidden(possible)?;
+        let (partly_hidden, outdated) = (self.partly_hidden(possible)?, self.outdated(possible)?);
         restrict(possible, certain, &self.part.node_column()?, |node| {
             matches[node as usize]
         });
         possible.union_with(&partly_hidden);
+        possible.union_with(&outdated);
+        certain.difference_with(&outdated);
         Ok(())
     }
 
@@ -319,12 +244,15 @@ impl Selector<'_> {
         let visibility = self.plan.visibility(shape);
         let content = match &self.plan.content {
             Condition::All(none) if none.is_empty() => Match::Yes,
-            content if self.has_rules && visibility == Match::Yes => shape_match(content, shape),
+            content if visibility == Match::Yes => self.meets(content, shape),
             _ => Match::Maybe,
         };
-        visibility
-            .min(content)
-            .min(shape_match(&self.plan.address, shape))
+        let best = match self.plan.uses_derived_values && !self.is_current(shape) {
+            true => Match::Maybe,
+            false => Match::Yes,
+        };
+        let address = shape_match(&self.plan.address, shape, true);
+        best.min(visibility).min(content).min(address)
     }
 
     fn with_shape(
@@ -367,33 +295,6 @@ impl Selector<'_> {
         }
         let shapes = (self.part.shapes()?, self.part.shape_column()?);
         Ok(self.shapes.get_or_init(|| shapes))
-    }
-
-    fn blocks(&self) -> Result<&[u32], Unusable> {
-        let (shapes, column) = self.shapes()?;
-        Ok(self.blocks.get_or_init(|| {
-            // For each topic, the place of its next event if all blocks were full.
-            let mut places = Vec::new();
-            let mut first_block = 0;
-            for topic in &shapes.topics {
-                places.push(first_block as u32 * BLOCK_EVENTS);
-                first_block += topic.blocks();
-            }
-            let topics: Vec<u32> = shapes.shapes.iter().map(|it| it.topic_number).collect();
-            let mut all = FixedBitSet::with_capacity(self.part.events());
-            all.insert_range(..);
-            let mut blocks = Vec::with_capacity(all.len());
-            let mut shapes = Column::ZEROS;
-            for chunk in Chunk::all_of(&all) {
-                column.decode(chunk, &mut shapes);
-                blocks.extend(shapes.iter().take(all.len() - blocks.len()).map(|shape| {
-                    let place = &mut places[topics[*shape as usize] as usize];
-                    *place += 1;
-                    (*place - 1) / BLOCK_EVENTS
-                }));
-            }
-            blocks
-        }))
     }
 }
 
