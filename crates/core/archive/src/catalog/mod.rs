@@ -93,6 +93,12 @@ impl Catalog {
         self.location.as_ref().map(|(location, _)| &**location)
     }
 
+    /// The timeline's oldest frame.
+    #[must_use]
+    pub fn oldest(&self) -> Index {
+        self.oldest
+    }
+
     /// The frame after the newest segment, even if that is expired. `None` without segments.
     #[must_use]
     pub fn end(&self) -> Option<Index> {
