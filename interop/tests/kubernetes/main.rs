@@ -39,9 +39,11 @@ const STEPS: &[Step] = steps![
     connecting::dev_agent_follows_the_current_context,
     faults::revoked_kind_is_named_and_stops_no_other,
     faults::killed_agent_continues_at_its_position,
+    faults::next_leader_stores_each_change_once,
     faults::restart_of_the_apiserver_loses_nothing,
     faults::changes_before_a_compaction_are_found_by_comparison,
     faults::nothing_was_recorded_twice,
+    faults::position_in_the_future_is_noticed_after_a_restore,
     faults::recreated_cluster_is_noticed,
 ];
 
