@@ -89,6 +89,7 @@ inboxes inbound/inboxes ACCEPTED_MAX the last {} accepted
 inboxes inbound/inboxes REFUSED_MAX and {} refused deliveries
 inboxes inbound/inboxes INBOXES_MAX There can be {} inboxes
 inboxes core/api-types INBOX_BODY_BYTES_MAX A body has at most {},
+inboxes edge/spool REJECTED_BYTES_MAX that file has {},
 inboxes inbound/inboxes FAILED_MAX stores {} failed deliveries
 inboxes inbound/inboxes FAILED_BYTES_MAX or {} of them
 inboxes inbound/inboxes FAILED_IN_ALL_MAX all inboxes together {}.

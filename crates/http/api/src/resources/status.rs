@@ -44,6 +44,9 @@ pub(crate) async fn status(
     if let Some(pool) = &app.pool {
         sections.insert("Pool".to_owned(), pool.status_section().await);
     }
+    if let Some(spool) = app.inboxes.status_section() {
+        sections.insert("InboxSpool".to_owned(), spool);
+    }
     for source in &app.status_sources {
         sections.insert(source.name().to_owned(), source.status_section());
     }

@@ -15,6 +15,7 @@ mod gluster_stream;
 mod gzip;
 mod history;
 mod history_chain;
+mod inboxes;
 mod issuers;
 mod layers;
 mod limits;

@@ -272,7 +272,8 @@ impl MemoryTimeline {
         self.apply(group);
     }
 
-    fn apply(&self, group: impl Into<EncodedCommands>) -> Vec<Outcome> {
+    /// Applies commands, also while proposals fail.
+    pub fn apply(&self, group: impl Into<EncodedCommands>) -> Vec<Outcome> {
         let inner = &self.inner;
         let mut machine = inner.machine.lock().unwrap();
         let time = Timestamp::from_unix_micros(1_700_000_000_000_000);
