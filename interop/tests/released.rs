@@ -418,7 +418,7 @@ fn unprotected_ports_of_later_installations_are_refused() -> Result<()> {
     // Without compression, a new directory has the same format as one of the first release.
     let uncompressed = tempfile::tempdir()?;
     Agent::start_with(AgentOptions {
-        config: "[store]\nlog_compression = \"none\"\n".to_owned(),
+        config: "[store]\nlog_compression = \"none\"\nhistory_compression = \"none\"\n".to_owned(),
         data_dir: Some(uncompressed.path().join("data")),
         ..AgentOptions::default()
     })?

@@ -39,8 +39,8 @@ mod store_suite;
 mod transport;
 
 pub use config::{
-    Clock, DiskLimits, LogCompression, PeersConfig, PeersLimits, QueueLimits, ReplicaConfig,
-    VerifyHistory,
+    Clock, DiskLimits, HistoryCompression, LogCompression, PeersConfig, PeersLimits, QueueLimits,
+    ReplicaConfig, VerifyHistory,
 };
 pub use data_dir::identity::stored_node_id;
 pub use data_dir::rebuild::{SetAside, set_aside};
@@ -59,6 +59,8 @@ pub use snapshot_file::{
     create_cluster_from_snapshot, snapshot_inspect, snapshot_inspect_state,
     snapshot_with_changed_records, snapshot_without_history,
 };
-pub use status::{Member, MemberRole, PeersStatus, ReplicaStatus, Role, WaitsFor};
+pub use status::{
+    CompressionStatus, Member, MemberRole, PeersStatus, ReplicaStatus, Role, WaitsFor,
+};
 pub use transport::stream::{PeerStream, TcpTransport, Transport};
 pub use transport::tls::{PeersTls, TlsError};

@@ -21,7 +21,7 @@ use super::{
     running::{RunningReplica, Tasks},
 };
 use crate::{
-    config::{LogCompression, PeersConfig, ReplicaConfig, VerifyHistory},
+    config::{HistoryCompression, LogCompression, PeersConfig, ReplicaConfig, VerifyHistory},
     data_dir::{identity, space::DiskSpace},
     engine::{
         codec,
@@ -41,6 +41,7 @@ use crate::{
         state_limit::StateLimit,
     },
     storage::{
+        compressor::{Compressor, CompressorState},
         log::Log,
         machine::{Machine, MachineFiles, MachineShared, SavedSnapshot},
     },
@@ -95,10 +96,13 @@ async fn open_and_start(
         None => DIRECT_BYTES_MAX,
     };
     let files = OpenFiles::open(config, direct_bytes_max, &fault)?;
-    let first_start = files.first_start;
+    let (first_start, compresses_history) = (files.first_start, files.compresses_history);
     let (data_dir, mut machine) = files.into_machine(config, runtime.clone(), &fault)?;
     let machine_ended = machine.end_signal();
     let shared = machine.shared();
+    if compresses_history {
+        shared.partial_snapshot.lock().incoming.enable_compression();
+    }
     match peers {
         Some(_) => shared.stop_on_damage(),
         None => shared.log.evict_applied_entries(),
@@ -202,6 +206,13 @@ async fn open_and_start(
         clock: config.clock.clone(),
         hashed: None,
     };
+    let plain_bytes = compresses_history.then_some(config.disk.plain_history_bytes);
+    let compressor_state = Arc::new(CompressorState::new(plain_bytes));
+    let compressor = Compressor {
+        raft: raft.clone(),
+        machine: shared.clone(),
+        state: compressor_state.clone(),
+    };
     let (forwarder, peers) = links
         .zip(formation)
         .map(|(links, formation)| {
@@ -221,6 +232,7 @@ async fn open_and_start(
             tokio::select! {
                 () = maintenance.run() => {}
                 () = chain_extender.run() => {}
+                () = compressor.run() => {}
             }
         }),
         peers: peers.unwrap_or_default(),
@@ -240,6 +252,7 @@ async fn open_and_start(
         in_flight,
         counters,
         state_limit,
+        compressor: compressor_state,
         fault,
         stopping,
         forwarder,
@@ -406,6 +419,7 @@ pub(crate) struct OpenFiles {
     pub log: Log,
     /// Whether the log has never contained anything.
     pub first_start: bool,
+    compresses_history: bool,
     history: History,
     snapshots: SnapshotStore,
     pub snapshot: Option<SavedSnapshot>,
@@ -473,6 +487,15 @@ impl OpenFiles {
             durable_to: Some(durable_to),
         };
         let (history, _) = History::open(&data_dir.history(), history_config).map_err(store)?;
+        let compresses_history = match config.disk.history_compression {
+            HistoryCompression::Auto if log.is_new() && !config.allow_downgrade => true,
+            HistoryCompression::Auto => data_dir.allows_compressed_history().map_err(store)?,
+            HistoryCompression::Zstd => true,
+            HistoryCompression::None => false,
+        };
+        if compresses_history {
+            DataDir::allow_compressed_history(path).map_err(store)?;
+        }
         let compresses = match config.disk.log_compression {
             LogCompression::Auto => log.is_new() || data_dir.allows_compression().map_err(store)?,
             LogCompression::Lz4 => true,
@@ -486,6 +509,7 @@ impl OpenFiles {
             data_dir,
             log,
             first_start,
+            compresses_history,
             history,
             snapshots,
             snapshot,
