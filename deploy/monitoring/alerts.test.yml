@@ -33,6 +33,7 @@ tests:
       - { series: 'tidings_publish_overloaded_total{job="tidings", instance="s1"}', values: "7x60" }
       - { series: 'tidings_stream_damaged_total{job="tidings", instance="s1"}', values: "0x60" }
       - { series: 'tidings_history_index_failing{job="tidings", instance="s1"}', values: "0x60" }
+      - { series: 'tidings_history_compression_failing{job="tidings", instance="s1"}', values: "0x60" }
       - { series: 'tidings_peer_connections_refused_total{job="tidings", instance="s1"}', values: "7x60" }
       - { series: 'tidings_peer_messages_refused_total{job="tidings", instance="s1"}', values: "7x60" }
       - { series: 'tidings_recorder_dropped_total{job="tidings", instance="s1"}', values: "7x60" }
@@ -103,6 +104,7 @@ tests:
       - { series: 'tidings_publish_overloaded_total{job="tidings", instance="s1"}', values: "0+200x60" }
       - { series: 'tidings_stream_damaged_total{job="tidings", instance="s1"}', values: "0+200x60" }
       - { series: 'tidings_history_index_failing{job="tidings", instance="s1"}', values: "1x60" }
+      - { series: 'tidings_history_compression_failing{job="tidings", instance="s1"}', values: "1x60" }
       - { series: 'tidings_peer_connections_refused_total{job="tidings", instance="s1"}', values: "0+200x60" }
       - { series: 'tidings_peer_messages_refused_total{job="tidings", instance="s1"}', values: "0+200x60" }
       - { series: 'tidings_recorder_dropped_total{job="tidings", instance="s1"}', values: "0+200x60" }
@@ -158,6 +160,7 @@ tests:
           - { labels: '{alertname="TidingsPublishSlow"}', value: 1 }
           - { labels: '{alertname="TidingsHistoryDamaged"}', value: 1 }
           - { labels: '{alertname="TidingsIndexFailing"}', value: 1 }
+          - { labels: '{alertname="TidingsCompressionFailing"}', value: 1 }
           - { labels: '{alertname="TidingsPeersRejected"}', value: 1 }
           - { labels: '{alertname="TidingsPoolChangesLost"}', value: 1 }
           - { labels: '{alertname="TidingsGlusterEventsLost"}', value: 1 }

@@ -103,6 +103,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot build an index of its history, so searches and counts are slow. Its log has the reason."
 
+      - alert: TidingsCompressionFailing
+        expr: tidings_history_compression_failing == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot compress a segment of its history, so its disk fills faster. `tidings status` has the reason."
+
       - alert: TidingsPeersRejected
         expr: increase(tidings_peer_connections_refused_total[10m]) + increase(tidings_peer_messages_refused_total[10m]) > 0
         labels: { severity: warning }

@@ -120,6 +120,7 @@ nomad nomad UNCHUNKED_IDLE_TIMEOUT otherwise after {}.
 nomad nomad/client LINE_BYTES_MAX A frame exceeded {}.
 operations core/timeline ENTRY_OVERHEAD_BYTES with {} bytes of overhead
 operations core/raft STEP_DOWN_INTERVAL at most every {}.
+operations core/raft COMPRESSION_RETRY_DELAY the server retries every {}.
 operations core/raft CACHE_BYTES_MAX for other servers ({})
 operations http/api SENT_LISTS_BYTES_MAX lists of the state ({})
 operations http/api FREE_ATTEMPTS {} wrong tokens from
