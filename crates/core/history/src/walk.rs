@@ -242,7 +242,12 @@ impl<'a> Walk<'a> {
                 return Ok(None);
             }
             (Some(segment), Some((indexes, loader))) => {
-                loader.load_from(&segment, &self.plan, &self.rest)?;
+                // A walk that ends with this region needs no other index.
+                let frames = match self.limit.ends_search(self.searched_bytes) {
+                    true => intersection(&segment.frames, &self.rest),
+                    false => self.rest.clone(),
+                };
+                loader.load_from(&segment, &self.plan, &frames)?;
                 let parts = indexes.archived_parts(&segment, self.history)?;
                 (segment.frames, parts)
             }

@@ -9,7 +9,7 @@ use crate::index::code_grams::Gram;
 use crate::index::column::{Chunk, Column};
 use crate::index::dictionary::{BlockCounter, find_tokens, may_have};
 use crate::index::ids::IdPattern;
-use crate::index::part::{Section, Unusable};
+use crate::index::part::{Layout, Section, Unusable};
 use crate::index::plan::{Match, shape_match};
 use crate::index::postings::read_list;
 use crate::index::tokens::{Piece, is_code, pieces};
@@ -18,6 +18,8 @@ use crate::index::tokens::{Piece, is_code, pieces};
 const TOKENS_MAX: usize = 512;
 /// With fewer events left, reading them costs less than searching the dictionaries.
 const FEW_EVENTS: usize = 16;
+/// The same if each event costs a compressed block.
+const FEW_COMPRESSED_EVENTS: usize = 2;
 
 impl Selector<'_> {
     pub(super) fn narrow_to_text(
@@ -57,8 +59,12 @@ impl Selector<'_> {
     ) -> Result<(), Unusable> {
         let has = |section| self.part.part.has(section);
         let id_pattern = IdPattern::of(needle);
+        let few = match self.part.part.header.layout {
+            Layout::Plain => FEW_EVENTS,
+            Layout::Compact => FEW_COMPRESSED_EVENTS,
+        };
         // The number of hidden events that are left must not decide what happens.
-        let are_few = !self.plan.filter.is_limited() && events.count_ones(..) < FEW_EVENTS;
+        let are_few = !self.plan.filter.is_limited() && events.count_ones(..) < few;
         if are_few || !has(Section::Words) || (id_pattern.is_some() && !has(Section::Ids)) {
             return Ok(());
         }
