@@ -27,11 +27,11 @@ const CURRENT_FOR: Duration = Duration::from_secs(30);
 /// What is left to do after a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Progress {
-    /// Nothing.
+    /// Nothing, except searches of the archive.
     Done,
     /// Frames wait to be counted.
     Counting,
-    /// A counter still searches the history.
+    /// A counter still searches the local history.
     Searching,
     /// The history is unreadable, or counting has not begun.
     Failed,
@@ -119,13 +119,24 @@ impl Counting {
         if progress != Progress::Done {
             return progress;
         }
+        let past = source.past();
+        // Local frames come first. Only one counter at a time searches the archive.
+        let order = |it: &RunningCounter| {
+            (
+                it.searches_archive(&past),
+                !it.waits_for_archive(),
+                it.search_turns(),
+            )
+        };
         let searching = self.counters.iter_mut();
         let searching = searching.filter(|it| it.search_turns().is_some());
-        if let Some(counter) = searching.min_by_key(|it| it.search_turns()) {
+        if let Some(counter) = searching.min_by_key(|it| order(it)) {
             let limit = Limit::new(STEP_TIME_MAX);
-            counter.search(&source.past(), &limit, now, &mut self.groups_left);
+            counter.search(&past, &limit, now, &mut self.groups_left);
         }
-        match self.is_searching() {
+        let searches_locally =
+            |it: &RunningCounter| it.search_turns().is_some() && !it.searches_archive(&past);
+        match self.counters.iter().any(searches_locally) {
             true => Progress::Searching,
             false => Progress::Done,
         }
