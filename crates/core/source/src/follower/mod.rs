@@ -249,12 +249,6 @@ impl<M: Model, T: Tracker<M>> Follower<M, T> {
         let mut changes: Vec<(Change<M>, bool)> = Vec::new();
         // For each entry, the position in `changes` of its latest command.
         let mut latest = BTreeMap::<ObjectName, Option<usize>>::new();
-        // Growing in steps would copy a full group, and leave it with up to twice the memory.
-        if self.is_full() {
-            commands
-                .group
-                .reserve(GROUP_BYTES_MAX + GROUP_BYTES_MAX / 16);
-        }
         loop {
             let group = &commands.group;
             let has_room = group.len() < CHANGES_MAX && group.bytes_len() < GROUP_BYTES_MAX;
