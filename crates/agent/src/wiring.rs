@@ -107,6 +107,8 @@ pub(crate) fn replica_config(config: &Config, data_dir: &Path, node_id: u64) -> 
             VerifyDepth::Tail => VerifyHistory::Tail,
             VerifyDepth::All => VerifyHistory::All,
         },
+        archive: None,
+        detach_archive: None,
         clock: Arc::new(|| Timestamp::from(SystemTime::now())),
     }
 }

@@ -4,8 +4,8 @@ use std::fmt;
 use std::str::FromStr;
 
 use data_encoding::HEXLOWER;
+use ring::digest::{Context, SHA256};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-use sha2::{Digest as _, Sha256};
 
 /// The first `BYTES` bytes of a SHA-256 digest. Displayed and serialized as hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -28,14 +28,15 @@ impl<const BYTES: usize> DigestPrefix<BYTES> {
     /// The digest of `bytes`.
     #[must_use]
     pub fn of(bytes: &[u8]) -> Self {
-        Self::finish(Sha256::new_with_prefix(bytes))
+        let mut hash = Context::new(&SHA256);
+        hash.update(bytes);
+        Self::finish(hash)
     }
 
     /// The digest of what `hash` has received.
-    #[must_use]
-    pub fn finish(hash: Sha256) -> Self {
-        let digest = hash.finalize();
-        DigestPrefix(std::array::from_fn(|at| digest[at]))
+    pub(crate) fn finish(hash: Context) -> Self {
+        let digest = hash.finish();
+        DigestPrefix(std::array::from_fn(|at| digest.as_ref()[at]))
     }
 }
 

@@ -58,9 +58,11 @@ pub(crate) fn object_file(first: Index, tag: ObjectTag) -> String {
     format!("{:020}-{tag}{OBJECT_SUFFIX}", first.get())
 }
 
-/// The name of a segment's manifest in its [folder](manifests_folder).
-pub(crate) fn manifest_file(first: Index, tag: ObjectTag) -> String {
-    format!("{:020}-{tag}{MANIFEST_SUFFIX}", first.get())
+/// The name of the manifest of a segment's object.
+#[must_use]
+pub fn manifest(timeline: TimelineId, first: Index, tag: ObjectTag) -> String {
+    let folder = manifests_folder(timeline);
+    format!("{folder}{:020}-{tag}{MANIFEST_SUFFIX}", first.get())
 }
 
 /// The first frame and the tag in the name of a segment's object or manifest. `None` for any other name.

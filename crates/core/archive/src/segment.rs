@@ -52,7 +52,7 @@ impl ArchivedSegment {
     /// The name of its manifest.
     #[must_use]
     pub fn manifest_name(&self) -> String {
-        names::manifests_folder(self.timeline) + &names::manifest_file(self.first, self.tag)
+        names::manifest(self.timeline, self.first, self.tag)
     }
 
     /// The segment as readers of the history see it.

@@ -1,5 +1,6 @@
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
+use tidings_archive::ArchiveConfig;
 use tidings_event::Timestamp;
 use tidings_timeline::{BrokerConfig, Settings};
 
@@ -41,6 +42,11 @@ pub struct ReplicaConfig {
     pub broker: BrokerConfig,
     /// Which parts of the history are verified at start.
     pub verify: VerifyHistory,
+    /// Where sealed segments go. With an archive, the timeline's retention settings limit only the local files.
+    pub archive: Option<ArchiveConfig>,
+    /// The location of an archive that the timeline should give up, when this server is the leader and has no
+    /// `archive`. The timeline then begins after the archived frames. The objects stay in the bucket.
+    pub detach_archive: Option<String>,
     /// The clock. Tests and simulations pass their own.
     pub clock: Clock,
 }
@@ -62,6 +68,8 @@ impl ReplicaConfig {
             disk: DiskLimits::default(),
             broker: BrokerConfig::default(),
             verify: VerifyHistory::default(),
+            archive: None,
+            detach_archive: None,
             clock: Arc::new(clock),
         }
     }

@@ -20,6 +20,7 @@
 //! The proposer, the engine and the state machine run as tasks on the caller's runtime, so that a single
 //! event needs no thread switch between queue, disk and response.
 
+mod archiving;
 mod config;
 mod data_dir;
 mod engine;

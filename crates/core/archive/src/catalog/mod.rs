@@ -12,6 +12,8 @@
 
 mod changes;
 mod page;
+#[cfg(test)]
+mod tests;
 
 use std::sync::Arc;
 
@@ -22,7 +24,7 @@ pub use self::changes::CatalogError;
 use self::page::Page;
 use crate::segment::ArchivedSegment;
 
-/// Maximum number of segments in the catalog, which then takes about 100 MiB of the state. With segments of 64 MiB,
+/// Maximum number of segments in the catalog, which then takes about 120 MiB of the state. With segments of 64 MiB,
 /// that is 64 TiB of lines.
 pub const SEGMENTS_MAX: u64 = 1 << 20;
 

@@ -10,7 +10,7 @@ use tidings_timeline::{Record, TimelineId};
 use crate::digest::DigestPrefix;
 use crate::segment::ArchivedSegment;
 
-/// Segments in one record, which then has about 13 KiB. Each new segment writes its record again.
+/// Segments in one record, which then has about 14 KiB. Each new segment writes its record again.
 pub(super) const SEGMENTS_PER_PAGE: usize = 128;
 const FORMAT: u8 = 1;
 

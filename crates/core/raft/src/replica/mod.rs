@@ -1,9 +1,10 @@
 //! [`Replica`], the handle of a running server, with its start and its background tasks.
 
+mod archive;
 mod maintenance;
 pub(crate) mod members;
 mod no_peers;
-mod retention;
+pub(crate) mod retention;
 mod running;
 pub(crate) mod start;
 mod successor;
@@ -20,8 +21,7 @@ use openraft::{Raft, ServerState, async_runtime::WatchReceiver};
 use tidings_event::{Index, Timestamp};
 use tidings_store::StoreError;
 use tidings_timeline::{
-    Broker, CommandGroup, EncodedCommands, HistoryReader, Outcome, Settings, Stamper, StateView,
-    TimelineId,
+    Broker, CommandGroup, EncodedCommands, Outcome, Settings, Stamper, StateView, TimelineId,
 };
 use tokio::{
     runtime::Handle,
@@ -430,7 +430,7 @@ impl Replica {
             let history = machine.history.lock();
             (history.segments(), history.reader())
         };
-        let frames_oldest = files.oldest();
+        let frames_oldest = machine.tiers.reader.oldest();
         let log = machine.log.range();
         let depth = self.inner.queue.depth();
         let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);

@@ -14,6 +14,7 @@ use tokio::{
 };
 
 use crate::{
+    archiving::ArchiveProgress,
     config::Clock,
     engine::type_config::TypeConfig,
     fault::Fault,
@@ -42,6 +43,7 @@ pub(crate) struct RunningReplica {
     pub counters: Arc<ProposerCounters>,
     pub state_limit: Arc<StateLimit>,
     pub compressor: Arc<CompressorState>,
+    pub archive_progress: Arc<ArchiveProgress>,
     pub fault: Fault,
     pub stopping: Arc<Mutex<bool>>,
     /// Forwards commands to the leader. `None` without peers.

@@ -21,6 +21,7 @@ use super::{
     running::{RunningReplica, Tasks},
 };
 use crate::{
+    archiving::{self, ArchiveContext, ArchiveProgress},
     config::{HistoryCompression, LogCompression, PeersConfig, ReplicaConfig, VerifyHistory},
     data_dir::{identity, space::DiskSpace},
     engine::{
@@ -44,6 +45,7 @@ use crate::{
         compressor::{Compressor, CompressorState},
         log::Log,
         machine::{Machine, MachineFiles, MachineShared, SavedSnapshot},
+        tiers::archive_reader,
     },
 };
 
@@ -193,6 +195,7 @@ async fn open_and_start(
         machine: shared.clone(),
         queue: queue.clone(),
         disk: config.disk.clone(),
+        has_bucket: config.archive.is_some(),
         clock: config.clock.clone(),
         space: shared.space.clone(),
         state_limit: state_limit.clone(),
@@ -212,6 +215,20 @@ async fn open_and_start(
         raft: raft.clone(),
         machine: shared.clone(),
         state: compressor_state.clone(),
+    };
+    let archive_progress = Arc::new(ArchiveProgress::new(config.archive.as_ref()));
+    let archive_context = ArchiveContext {
+        raft: raft.clone(),
+        machine: shared.clone(),
+        queue: queue.clone(),
+        clock: config.clock.clone(),
+        local: links.as_ref().map(|links| links.local().clone()),
+        config: config.archive.clone(),
+        detach: config.detach_archive.clone(),
+        allow_downgrade: config.allow_downgrade,
+        progress: archive_progress.clone(),
+        data_dir: config.data_dir.clone(),
+        is_format_marked: AtomicBool::new(false),
     };
     let (forwarder, peers) = links
         .zip(formation)
@@ -233,6 +250,7 @@ async fn open_and_start(
                 () = maintenance.run() => {}
                 () = chain_extender.run() => {}
                 () = compressor.run() => {}
+                () = archiving::run(archive_context) => {}
             }
         }),
         peers: peers.unwrap_or_default(),
@@ -253,6 +271,7 @@ async fn open_and_start(
         counters,
         state_limit,
         compressor: compressor_state,
+        archive_progress,
         fault,
         stopping,
         forwarder,
@@ -554,6 +573,7 @@ impl OpenFiles {
             history,
             snapshots,
             log,
+            archive: archive_reader(config.archive.as_ref(), data_dir.path()),
             broker_config: config.broker.clone(),
             runtime,
             space,
@@ -572,9 +592,7 @@ fn last_covered_entry(snapshot: Option<&SavedSnapshot>) -> Option<u64> {
 
 /// Checks that the history has all frames that should exist according to the state.
 fn check_history(config: &ReplicaConfig, machine: &MachineShared) -> Result<(), OpenError> {
-    let oldest = machine.view.load().oldest;
-    let checked = machine.history.lock().check_oldest(oldest);
-    checked.map_err(|source| OpenError::Store {
+    machine.check_oldest().map_err(|source| OpenError::Store {
         path: config.data_dir.clone(),
         source,
     })

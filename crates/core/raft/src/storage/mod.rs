@@ -6,3 +6,4 @@ pub(crate) mod machine;
 mod partial_snapshot;
 pub(crate) mod pinned;
 pub(crate) mod save_schedule;
+pub(crate) mod tiers;

@@ -35,7 +35,7 @@ async fn publish_many(replica: &Replica, name: &str, events: usize, bytes: usize
 }
 
 /// Makes all servers purge their whole log.
-async fn purge_logs(cluster: &Cluster) {
+pub async fn purge_logs(cluster: &Cluster) {
     let replicas = &cluster.replicas;
     in_time("the log is purged", async {
         loop {
