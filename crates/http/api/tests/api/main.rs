@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod access;
+mod archived_frames;
 mod catalog;
 mod counters;
 mod described_api;

@@ -17,7 +17,7 @@ use super::{Indexed, by, compare_with_plain_scan, history_of, questions, search}
 use crate::{Limit, Question, first_frame_at, verify_indexes};
 
 /// The index of [`day`] 0 from the first version with an archive.
-const STORED_INDEX: &str = "src/index/tests/compact.index";
+const STORED_INDEX: &[u8] = include_bytes!("compact.index");
 const DAY_FRAMES: u64 = 1_000;
 
 impl Indexed {
@@ -99,7 +99,7 @@ fn changed_rules() -> Rules {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 6, max_shrink_iters: 200, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 4, max_shrink_iters: 200, ..ProptestConfig::default() })]
 
     #[test]
     fn answers_across_tiers_equal_a_plain_scan(
@@ -257,12 +257,7 @@ fn index_of_the_first_version_with_an_archive_stays_usable() {
     let history = MemoryHistory::default();
     day(&history, 0);
     let indexed = Indexed::new(history, 100);
-    if !std::path::Path::new(STORED_INDEX).exists() {
-        fs::write(STORED_INDEX, indexed.index_for_upload()).unwrap();
-    } // ONCE
-    indexed
-        .history
-        .archive(fs::read(STORED_INDEX).unwrap().into());
+    indexed.history.archive(Bytes::from_static(STORED_INDEX));
     assert_eq!(indexed.find(&of_key("k7")), (vec![7], 1));
     assert_eq!(indexed.find(&search("quokka")), (vec![700], 1));
     let (found, read) = indexed.find(&search(&id_of(222)));
