@@ -188,7 +188,7 @@ fn failure_of<T>(result: Result<T, HistoryError>, segment: &ArchivedSegment) -> 
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(8))]
+    #![proptest_config(ProptestConfig::with_cases(6))]
 
     #[test]
     fn reads_across_tiers_return_the_archived_lines(

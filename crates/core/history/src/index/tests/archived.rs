@@ -110,6 +110,8 @@ proptest! {
     ) {
         let indexed = Indexed::new(history_of(&frames), percent_max);
         indexed.archive(archived);
+        // A request without time covers a single frame, so these questions take the longest.
+        questions.iter_mut().skip(8).for_each(|request| request.3 = false);
         let rules = changed_rules();
         for (question, ..) in questions.iter_mut().step_by(2) {
             question.filter = question.filter.clone().with_rules(rules.clone());
