@@ -14,6 +14,7 @@ use tidings_tls::ServerTls;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::warn;
 
+use crate::archive::ArchiveReport;
 use crate::config::Config;
 use crate::credentials::certificates::PresentedCertificates;
 use crate::credentials::token::TokenText;
@@ -222,6 +223,10 @@ impl BoundSubsystems {
         }
         let expiry_warnings = certificates
             .map(|certificates| AbortOnDropHandle::new(tokio::spawn(certificates.warn_daily())));
+        if let Role::Server(server) = &self.role {
+            let report = ArchiveReport::new(server.replica(), server.archive(), config);
+            shared = shared.with_status_source(Arc::new(report));
+        }
         let mut indexer = None;
         if let Some(replica) = self.role.replica() {
             let started = start_indexer(replica, config, &self.data_dir, shared);

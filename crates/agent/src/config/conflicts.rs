@@ -4,7 +4,7 @@ use tidings_settings::Conflict;
 
 use crate::config::sections::{Config, SerfConfig};
 use crate::config::setting::setting;
-use crate::config::{exposure, tls_conflicts};
+use crate::config::{archive_conflicts, exposure, tls_conflicts};
 
 /// The first setting must not be larger than the second. The text is the reason.
 const SIZE_ORDER: &[(&str, &str, &str)] = &[
@@ -56,6 +56,7 @@ pub(crate) fn conflicts(config: &Config) -> Vec<Conflict> {
     found.extend(server_conflict(config));
     found.extend(tls_conflicts::conflicts(config));
     found.extend(config.sources().iter().flat_map(|it| it.conflicts()));
+    found.extend(archive_conflicts::conflict(config));
     found.extend(config.links.conflicts());
     found.extend(serf_secret_conflicts(&config.serf));
     found

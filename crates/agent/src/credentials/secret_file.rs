@@ -204,7 +204,8 @@ pub(crate) fn read_secret_file(path: &Path) -> io::Result<SecretFile> {
     })
 }
 
-fn permission_warning(path: &Path, metadata: &Metadata) -> Option<String> {
+/// A sentence if every user of this machine can read the file.
+pub(crate) fn permission_warning(path: &Path, metadata: &Metadata) -> Option<String> {
     let mode = metadata.permissions().mode() & 0o777;
     (mode & 0o004 != 0).then(|| {
         format!(

@@ -47,7 +47,7 @@ pub(crate) async fn status(
     if let Some(spool) = app.inboxes.status_section() {
         sections.insert("InboxSpool".to_owned(), spool);
     }
-    for source in &app.status_sources {
+    for source in app.status_sources.iter().filter(|it| it.has_section()) {
         sections.insert(source.name().to_owned(), source.status_section());
     }
     Ok(json_response(&status))

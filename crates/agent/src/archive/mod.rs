@@ -1,0 +1,77 @@
+//! Opens the archive of a server, and reports its state.
+
+mod report;
+
+use std::fs;
+use std::sync::Arc;
+
+use tidings_archive::ArchiveConfig;
+use tidings_bucket::{Location, MARKER_FILE, OpenError, StorageClient};
+use tidings_raft::ReplicaConfig;
+use tracing::{info, warn};
+
+pub(crate) use self::report::ArchiveReport;
+use crate::config::Config;
+use crate::credentials::secret_file::permission_warning;
+use crate::error::StartError;
+
+/// Checks the credentials and files of `[archive]` without a request, and returns warnings about them.
+///
+/// # Errors
+///
+/// The agent would not start with them.
+pub fn check_archive(config: &Config) -> Result<Vec<String>, OpenError> {
+    let Some(bucket) = config.archive.bucket_config() else {
+        return Ok(Vec::new());
+    };
+    tidings_bucket::open(&bucket)?;
+    let mut warnings = key_file_warnings(config);
+    if let Location::Directory(root) = &bucket.location
+        && let Err(error) = fs::metadata(root.join(MARKER_FILE))
+    {
+        warnings.push(format!(
+            "cannot find {}: {error}; nothing is archived until the directory is mounted and has this file",
+            root.join(MARKER_FILE).display()
+        ));
+    }
+    Ok(warnings)
+}
+
+/// Adds the configured archive to `replica`, and returns its client. Sends no request, so an archive that is away
+/// prevents no start.
+pub(crate) fn open_archive(
+    config: &Config,
+    replica: &mut ReplicaConfig,
+) -> Result<Option<Arc<StorageClient>>, StartError> {
+    let section = &config.archive;
+    replica.detach_archive = section.detach.as_ref().map(Location::to_string);
+    let Some(bucket) = section.bucket_config() else {
+        return Ok(None);
+    };
+    let client = tidings_bucket::open(&bucket).map_err(|source| StartError::Archive {
+        source: Box::new(source),
+    })?;
+    tidings_child_environment::withhold(client.credential_variables());
+    for warning in key_file_warnings(config) {
+        warn!("{warning}");
+    }
+    let credentials = client.credentials_origin();
+    info!(url = %bucket.location, credentials, "this server uses an archive");
+    replica.archive = Some(ArchiveConfig {
+        seal_after: section.seal_after,
+        retention_age: section.retention_age,
+        retention_bytes: section.retention_bytes,
+        local_bytes_max: section.local_bytes,
+        cache_bytes: section.cache_bytes,
+        ..ArchiveConfig::new(client.clone())
+    });
+    Ok(Some(client))
+}
+
+fn key_file_warnings(config: &Config) -> Vec<String> {
+    let archive = &config.archive;
+    let files = [&archive.credentials_file, &archive.snapshot_key_file];
+    let files = files.into_iter().flatten();
+    let warnings = files.filter_map(|path| permission_warning(path, &fs::metadata(path).ok()?));
+    warnings.collect()
+}
