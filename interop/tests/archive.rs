@@ -2,6 +2,10 @@
 
 #[path = "archive/answers.rs"]
 mod answers;
+#[path = "archive/contract.rs"]
+mod contract;
+#[path = "archive/credentials.rs"]
+mod credentials;
 #[path = "archive/damage.rs"]
 mod damage;
 #[path = "archive/lost_cluster.rs"]
