@@ -359,7 +359,7 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} deliveries to inboxes are only on the disk of {{ $labels.instance }}, which reaches no leader. Its log gives the reason."
+          summary: "{{ $value }} deliveries to inboxes are only on the disk of {{ $labels.instance }}, which reaches no leader. `tidings status` gives the reason."
 
       - alert: TidingsSpooledDeliveriesRejected
         expr: tidings_inbox_spool_refused_total > 0
