@@ -2,7 +2,9 @@
 
 use std::{sync::atomic::Ordering, time::Duration};
 
-use tidings_archive::{ArchiveConfig, Catalog, names, successors};
+use tidings_archive::{
+    ArchiveConfig, ArchivedSegment, Bucket, BucketError, Catalog, names, successors,
+};
 use tidings_event::{Index, Timestamp};
 use tidings_timeline::TimelineId;
 use tokio::time::Instant;
@@ -142,19 +144,54 @@ pub(super) async fn delete_unrecorded(
     config: &ArchiveConfig,
     catalog: &Catalog,
     timeline: TimelineId,
-    mut objects: Vec<String>,
+    objects: Vec<String>,
 ) -> Result<(), ArchiveError> {
-    objects.retain(|name| {
-        names::parse_segment_name(name).is_some_and(|(first, tag)| {
-            let recorded = catalog.find(first);
-            recorded.is_some_and(|it| it.first == first && it.tag != tag)
-        })
+    let catalog = catalog.clone();
+    let second_copies = request(config, move |bucket| {
+        let mut copies = Vec::new();
+        for object in objects {
+            if is_second_copy(bucket, &catalog, timeline, &object)? {
+                copies.push(object);
+            }
+        }
+        Ok(copies)
     });
+    let objects = second_copies.await?;
     let deleted = delete_objects(config, timeline, objects).await?;
     if deleted > 0 {
         tracing::info!(deleted, "deleted objects that were never recorded");
     }
     Ok(())
+}
+
+/// Whether the catalog has another object for the segment of this one. Blocks.
+fn is_second_copy(
+    bucket: &dyn Bucket,
+    catalog: &Catalog,
+    timeline: TimelineId,
+    object: &str,
+) -> Result<bool, BucketError> {
+    let Some((first, tag)) = names::parse_segment_name(object) else {
+        return Ok(false);
+    };
+    let recorded = catalog.find(first);
+    let Some(recorded) = recorded.filter(|it| it.first == first && it.tag != tag) else {
+        return Ok(false);
+    };
+    let manifest = match bucket.get(&names::manifest(timeline, first, tag)) {
+        Err(error) if error.is_lost_object() => return Ok(true),
+        read => serde_json::from_slice::<ArchivedSegment>(&read?),
+    };
+    let has_other_lines = manifest.is_ok_and(|it| it.digest != recorded.digest);
+    if has_other_lines {
+        tracing::error!(
+            object = bucket.address_of(object),
+            "keeping an object that has other events than this timeline at the same indexes: a cluster was started \
+             from a copy of a data directory; create copies with `tidings snapshot restore --data-dir`, which gives \
+             them a timeline of their own"
+        );
+    }
+    Ok(!has_other_lines)
 }
 
 /// Deletes objects of the timeline with their manifests, unless a later timeline reads them. Returns their number.

@@ -88,28 +88,34 @@ impl SegmentObject {
 
     /// Uploads the object, reads it back, and compares all bytes.
     pub async fn upload(&self, config: &ArchiveConfig) -> Result<(), ArchiveError> {
-        let (name, bytes) = (self.segment.object_name(), self.bytes.clone());
-        let object = config.bucket.address_of(&name);
-        let is_equal = request(config, move |bucket| {
-            bucket.put(&name, bytes.clone())?;
-            Ok(bucket.get(&name)? == bytes)
-        });
-        match is_equal.await? {
-            true => Ok(()),
-            false => Err(ArchiveError::ReadBack { object }),
-        }
+        put_and_compare(config, self.segment.object_name(), self.bytes.clone()).await
     }
 }
 
-/// Writes the manifest of an object that was read back.
+/// Writes the manifest of an object that was read back, and reads that back too.
 pub(super) async fn upload_manifest(
     config: &ArchiveConfig,
     segment: ArchivedSegment,
 ) -> Result<(), ArchiveError> {
     let mut json = serde_json::to_vec(&segment).expect("a segment has only texts and numbers");
     json.push(b'\n');
-    let name = segment.manifest_name();
-    request(config, move |bucket| bucket.put(&name, json.into())).await
+    put_and_compare(config, segment.manifest_name(), json.into()).await
+}
+
+async fn put_and_compare(
+    config: &ArchiveConfig,
+    name: String,
+    bytes: Bytes,
+) -> Result<(), ArchiveError> {
+    let object = config.bucket.address_of(&name);
+    let is_equal = request(config, move |bucket| {
+        bucket.put(&name, bytes.clone())?;
+        Ok(bucket.get(&name)? == bytes)
+    });
+    match is_equal.await? {
+        true => Ok(()),
+        false => Err(ArchiveError::ReadBack { object }),
+    }
 }
 
 /// Checks all bytes of an object, and that it has the `expected` lines.

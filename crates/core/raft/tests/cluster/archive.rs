@@ -8,6 +8,7 @@ use std::{
 use tidings_archive::{ArchiveConfig, Catalog, MemoryBucket, Operation};
 use tidings_event::{DigestFilter, Index};
 use tidings_raft::{Recovery, Replica};
+use tokio::time::timeout;
 
 use crate::{
     cluster::{Cluster, Server, WAIT_MAX, in_time, publish_one_sized, until},
@@ -97,10 +98,18 @@ async fn next_leader_continues_while_an_upload_of_the_former_one_hangs() {
     });
     add_segments(&cluster.replicas[0], "e", 4).await;
     until("an upload hangs", || released.lock().unwrap().is_none()).await;
-    let former = cluster.leader().await;
-    let transferred = cluster.replicas[former].transfer_leader(None);
-    in_time("a new leader", transferred).await.unwrap();
-    until_local_oldest(&cluster.replicas, 5).await;
+    // Repeated, because an election can make the server whose upload hangs the leader again.
+    in_time("another leader has archived all", async {
+        loop {
+            let leader = &cluster.replicas[cluster.leader().await];
+            let _ = leader.transfer_leader(None).await;
+            let archived = until_local_oldest(&cluster.replicas, 5);
+            if timeout(Duration::from_secs(3), archived).await.is_ok() {
+                return;
+            }
+        }
+    })
+    .await;
 
     let puts = bucket.traffic().puts;
     drop(release);
@@ -177,7 +186,7 @@ async fn archive_begins_once_the_last_server_is_upgraded() {
     let late = Server::new("d");
     let started = late.try_start(3, &cluster.addresses, |peers| peers.version_max = Some(3));
     let (late, _) = started.await.unwrap();
-    let ready = tokio::time::timeout(Duration::from_secs(2), late.ready()).await;
+    let ready = timeout(Duration::from_secs(2), late.ready()).await;
     assert!(ready.is_err());
     assert_eq!(cluster.replicas[0].members().len(), 3);
     in_time("shutdown", late.shutdown()).await;

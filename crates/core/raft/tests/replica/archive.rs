@@ -10,8 +10,8 @@ use std::{
 
 use bytes::Bytes;
 use tidings_archive::{
-    ArchiveConfig, ArchiveStatus, ArchivedSegment, BucketErrorKind, Catalog, Fault, MemoryBucket,
-    Operation, Successor,
+    ArchiveConfig, ArchiveStatus, ArchivedSegment, BucketErrorKind, Catalog, DigestPrefix, Fault,
+    MemoryBucket, Operation, Successor,
 };
 use tidings_event::{DigestFilter, Index};
 use tidings_raft::{
@@ -217,8 +217,7 @@ async fn object_of_an_interrupted_upload_is_adopted_if_intact_and_else_replaced(
         let fixture = Fixture::new();
         let replica = fixture.server.open().await;
         replica.archive_search_indexes(Arc::new(FixedIndex(b"an index")));
-        let denied = Fault::Fail(BucketErrorKind::Denied);
-        let hook = move |_, name: &str| name.contains("/manifests/").then_some(denied);
+        let hook = |_, name: &str| name.contains("/manifests/").then_some(Fault::Lose);
         fixture.bucket.set_hook(hook);
         add_segments(&replica, 1).await;
         until_problem(&replica, "/manifests/").await;
@@ -258,13 +257,27 @@ async fn sweep_deletes_only_second_objects_of_recorded_segments() {
     let (first, timeline) = (recorded.end, TimelineId(1));
     let uploading = ArchivedSegment { first, ..late }.object_name();
     let foreign = ArchivedSegment { timeline, ..late }.object_name();
+    // From a cluster that runs on a copy of the data directory.
+    let diverged = ArchivedSegment {
+        tag: DigestPrefix::of(b"other"),
+        digest: DigestPrefix::of(b"other lines"),
+        ..recorded
+    };
+    let manifest = |segment| serde_json::to_vec(&segment).unwrap();
+    let bucket = &fixture.bucket;
+    bucket.insert(&diverged.manifest_name(), manifest(diverged));
+    bucket.insert(&diverged.object_name(), "other");
     for name in [uploading, foreign, recorded.object_name() + ".parquet"] {
         fixture.bucket.insert(&name, "other");
     }
     let kept = fixture.bucket.names();
-    fixture.bucket.insert(&late.manifest_name(), "late");
+    fixture.bucket.insert(&late.manifest_name(), manifest(late));
     fixture.bucket.insert(&late.object_name(), "late");
     until("swept", || fixture.bucket.names() == kept).await;
+    // Each sweep sends three lists at most, so a further one has ended by then.
+    let lists = bucket.traffic().lists;
+    until("swept again", || bucket.traffic().lists > lists + 6).await;
+    assert_eq!(bucket.names(), kept);
     replica.shutdown().await;
 }
 
