@@ -5,8 +5,8 @@ mod report;
 use std::fs;
 use std::sync::Arc;
 
-use tidings_archive::ArchiveConfig;
-use tidings_bucket::{Location, MARKER_FILE, OpenError, StorageClient};
+use tidings_archive::{ArchiveConfig, Bucket as _};
+use tidings_bucket::{Location, OpenError, StorageClient};
 use tidings_raft::ReplicaConfig;
 use tracing::{info, warn};
 
@@ -15,7 +15,7 @@ use crate::config::Config;
 use crate::credentials::secret_file::permission_warning;
 use crate::error::StartError;
 
-/// Checks the credentials and files of `[archive]` without a request, and returns warnings about them.
+/// Checks the credentials and files of `[archive]`, and returns warnings about them. Sends no request to S3.
 ///
 /// # Errors
 ///
@@ -24,15 +24,13 @@ pub fn check_archive(config: &Config) -> Result<Vec<String>, OpenError> {
     let Some(bucket) = config.archive.bucket_config() else {
         return Ok(Vec::new());
     };
-    tidings_bucket::open(&bucket)?;
+    let client = tidings_bucket::open(&bucket)?;
     let mut warnings = key_file_warnings(config);
-    if let Location::Directory(root) = &bucket.location
-        && let Err(error) = fs::metadata(root.join(MARKER_FILE))
+    // Through the client, whose time limit also applies to a mount that hangs.
+    if matches!(bucket.location, Location::Directory(_))
+        && let Err(error) = client.list_folders("")
     {
-        warnings.push(format!(
-            "cannot find {}: {error}; nothing is archived until the directory is mounted and has this file",
-            root.join(MARKER_FILE).display()
-        ));
+        warnings.push(crate::error_chain(&error));
     }
     Ok(warnings)
 }
