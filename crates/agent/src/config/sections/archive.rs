@@ -265,8 +265,7 @@ pub(super) static SECTION: Section = Section {
             "archive.detach",
             &Field::new(|c| &mut c.detach, OrOff(Parsed(LOCATIONS))),
             "The previous value of `archive.url`, to give up that archive. The history then \
-             begins with the oldest frame that the servers have on their disks. No object is \
-             deleted.",
+             begins after the archived frames. No object is deleted.",
         ),
     ],
 };
