@@ -57,7 +57,7 @@ fn key_in_variables_reaches_no_script_log_status_or_file() -> Result<()> {
     client.run("publish Test Done --key the-key")?;
     client.seal()?;
     let status = wait_for("an archived segment", || {
-        Ok(Some(client.status()?).filter(|it| it["Archive"]["Segments"] == 1))
+        Ok(Some(client.status()?).filter(|it| it["Archive"]["Segments"].as_u64() >= Some(1)))
     })?;
     let environment = wait_for("the script", || {
         let dumped = fs::read_to_string(&dump).ok();
