@@ -6,13 +6,15 @@ use std::fs;
 use std::sync::Arc;
 
 use tidings_archive::{ArchiveConfig, Bucket as _};
+use tidings_backup::{SnapshotConfig, SnapshotFailure, SnapshotTask};
 use tidings_bucket::{Location, OpenError, StorageClient};
-use tidings_raft::ReplicaConfig;
+use tidings_raft::{Replica, ReplicaConfig};
+use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
 
 pub(crate) use self::report::ArchiveReport;
 use crate::config::Config;
-use crate::credentials::secret_file::permission_warning;
+use crate::credentials::secret_file::{check_snapshot_key, permission_warning};
 use crate::error::StartError;
 
 /// Checks the credentials and files of `[archive]`, and returns warnings about them. Sends no request to S3.
@@ -49,6 +51,9 @@ pub(crate) fn open_archive(
     let client = tidings_bucket::open(&bucket).map_err(|source| StartError::Archive {
         source: Box::new(source),
     })?;
+    check_snapshot_key(config).map_err(|error| StartError::Config {
+        sentence: crate::error_chain(&error),
+    })?;
     tidings_child_environment::withhold(client.credential_variables());
     for warning in key_file_warnings(config) {
         warn!("{warning}");
@@ -64,6 +69,23 @@ pub(crate) fn open_archive(
         ..ArchiveConfig::new(client.clone())
     });
     Ok(Some(client))
+}
+
+/// Stores snapshots in the archive whenever this server is the leader, until the handle is dropped.
+pub(crate) fn start_snapshots(
+    replica: &Replica,
+    client: &Arc<StorageClient>,
+    config: &Config,
+    failure: SnapshotFailure,
+) -> AbortOnDropHandle<()> {
+    let config = SnapshotConfig {
+        bucket: client.clone(),
+        interval: config.archive.snapshot_interval,
+        kept: config.archive.snapshots_kept,
+        key_file: config.archive.snapshot_key_file.clone(),
+    };
+    let task = SnapshotTask::new(replica.clone(), config);
+    AbortOnDropHandle::new(tokio::spawn(task.run(failure)))
 }
 
 fn key_file_warnings(config: &Config) -> Vec<String> {

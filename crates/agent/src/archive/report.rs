@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use tidings_api::{Metric, MetricFamily, StatusSource};
 use tidings_api_types::archive::ArchiveStatus;
 use tidings_archive::Operation;
+use tidings_backup::{SnapshotFailure, SnapshotName};
 use tidings_bucket::{StorageClient, Traffic};
 use tidings_event::Timestamp;
 use tidings_raft::Replica;
@@ -18,6 +19,7 @@ pub(crate) struct ArchiveReport {
     replica: Replica,
     client: Option<Arc<StorageClient>>,
     cache_bytes_max: u64,
+    snapshot_failure: SnapshotFailure,
 }
 
 impl ArchiveReport {
@@ -25,11 +27,13 @@ impl ArchiveReport {
         replica: &Replica,
         client: Option<&Arc<StorageClient>>,
         config: &Config,
+        snapshot_failure: SnapshotFailure,
     ) -> ArchiveReport {
         ArchiveReport {
             replica: replica.clone(),
             client: client.cloned(),
             cache_bytes_max: client.map_or(0, |_| config.archive.cache_bytes),
+            snapshot_failure,
         }
     }
 
@@ -40,6 +44,7 @@ impl ArchiveReport {
 
     fn describe(&self, archive: &tidings_archive::ArchiveStatus) -> ArchiveStatus {
         let traffic = self.traffic();
+        let snapshot = SnapshotName::newest(&self.replica.state());
         let state = match archive.problem {
             Some(_) => "failing",
             None => "ok",
@@ -56,9 +61,9 @@ impl ArchiveReport {
             backlog_segments: archive.backlog_segments,
             backlog_bytes: archive.backlog_bytes,
             backlog_seconds: archive.backlog_since.map_or(0, seconds_since),
-            snapshot_index: None,
-            snapshot_age_seconds: None,
-            snapshot_failure: None,
+            snapshot_index: snapshot.map(|it| it.frame),
+            snapshot_age_seconds: snapshot.map(|it| seconds_since(it.time)),
+            snapshot_failure: self.snapshot_failure.get(),
             cache_bytes: self.replica.archive_reader_stats().cache_bytes,
             cache_max_bytes: self.cache_bytes_max,
             requests: traffic.requests.values().sum(),

@@ -56,9 +56,9 @@ pub use recovery::{FormerServer, Recovered, Recovery, RecoveryError};
 pub use replica::Replica;
 pub use replica::members::{ChangeError, ReadError};
 pub use snapshot_file::{
-    RestoreScope, Restored, SaveHistory, SnapshotFileError, SnapshotInfo,
-    create_cluster_from_snapshot, snapshot_inspect, snapshot_inspect_state,
-    snapshot_with_changed_records, snapshot_without_history,
+    RestoreScope, Restored, SaveHistory, SavedState, SnapshotFileError, SnapshotInfo,
+    create_cluster_from_snapshot, create_cluster_inspecting_state, snapshot_inspect,
+    snapshot_inspect_state, snapshot_with_changed_records, snapshot_without_history,
 };
 pub use status::{
     CompressionStatus, Member, MemberRole, PeersStatus, ReplicaStatus, Role, WaitsFor,

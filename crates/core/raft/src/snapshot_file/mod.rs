@@ -32,7 +32,7 @@ use tidings_timeline::{RestoreError, TimelineId};
 
 pub use self::{
     change_records::snapshot_with_changed_records,
-    new_cluster::create_cluster_from_snapshot,
+    new_cluster::{SavedState, create_cluster_from_snapshot, create_cluster_inspecting_state},
     read::{snapshot_inspect, snapshot_inspect_state, snapshot_without_history},
     restore::{RestoreScope, Restored},
     save::SaveHistory,

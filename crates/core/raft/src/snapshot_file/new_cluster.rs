@@ -3,13 +3,14 @@ use std::{
     path::Path,
 };
 
-use tidings_event::Index;
+use tidings_archive::Catalog;
+use tidings_event::{Index, Timestamp};
 use tidings_platform::fs;
 use tidings_store::{
     DataDir, IncomingError, IncomingFile, IncomingSnapshot, RaftLog, RaftLogConfig, SnapshotOffer,
     StoreError,
 };
-use tidings_timeline::{StateMachine, TimelineId};
+use tidings_timeline::{Batch, CommandGroup, Settings, StateMachine, StateView, TimelineId};
 use tokio::io::AsyncRead;
 
 use super::{STATE_BYTES_MAX, SnapshotFileError, SnapshotInfo, blocking, read::FileReader};
@@ -44,6 +45,25 @@ pub async fn create_cluster_from_snapshot<R>(
 where
     R: AsyncRead + Unpin + Send,
 {
+    let created = create_cluster_inspecting_state(data_dir, node_name, reader, |_| ()).await;
+    created.map(|(info, ())| info)
+}
+
+/// Like [`create_cluster_from_snapshot`], and also returns what `inspect` finds in the snapshot's state.
+///
+/// # Errors
+///
+/// As [`create_cluster_from_snapshot`].
+pub async fn create_cluster_inspecting_state<R, T>(
+    data_dir: &Path,
+    node_name: &str,
+    reader: R,
+    inspect: impl FnOnce(&StateView) -> T + Send,
+) -> Result<(SnapshotInfo, T), SnapshotFileError>
+where
+    R: AsyncRead + Unpin + Send,
+    T: Send,
+{
     let mut file = FileReader::open(reader, STATE_BYTES_MAX).await?;
     let last = file.header.snapshot_head()?.last;
     let last = last.ok_or(SnapshotFileError::EmptyTimeline)?;
@@ -75,8 +95,11 @@ where
         incoming = with_incoming(incoming, writing).await?;
     }
     let state = incoming.state()?;
-    let timeline = blocking(move || Ok(StateMachine::restore_from(&mut state.reader())?)).await?;
+    let mut timeline =
+        blocking(move || Ok(StateMachine::restore_from(&mut state.reader())?)).await?;
     file.check_state(&timeline)?;
+    let found = inspect(&timeline.view());
+    leave_unconnected_archive(&mut timeline, Index(file.header.oldest))?;
     while let Some(data) = file.next_segment_data().await? {
         let writing = move |incoming: &mut IncomingSnapshot| {
             let file = IncomingFile::Segment(data.first);
@@ -98,7 +121,117 @@ where
         created
     })
     .await?;
-    Ok(info)
+    Ok((info, found))
+}
+
+/// Lets the timeline begin at `oldest`, the first frame in the file, if the archived frames end earlier. That is so in
+/// a file without history, and a timeline cannot lack frames in its middle.
+fn leave_unconnected_archive(
+    timeline: &mut StateMachine,
+    oldest: Index,
+) -> Result<(), SnapshotFileError> {
+    let catalog = Catalog::of(&timeline.view());
+    if catalog.location().is_none() || oldest <= catalog.next_frame() {
+        return Ok(());
+    }
+    let mut group = CommandGroup::new();
+    group.drop_frames_before(oldest);
+    let forgotten = catalog.forget_before(&mut group, oldest);
+    forgotten.map_err(|error| SnapshotFileError::Decode(error.into()))?;
+    // At this time, no Id expires.
+    let (time, groups) = (Timestamp::default(), vec![group.into_bytes()]);
+    let applied = timeline.apply(&Batch { time, groups });
+    applied.map_err(|error| SnapshotFileError::Decode(error.into()))?;
+    Ok(())
+}
+
+/// A state that the caller can change before it becomes that of a new cluster.
+#[derive(Debug)]
+pub struct SavedState {
+    /// The state.
+    pub machine: StateMachine,
+    /// The last log entry that it covers.
+    last: EntryId,
+}
+
+impl SavedState {
+    /// The state of a timeline without frames.
+    #[must_use]
+    pub fn empty() -> SavedState {
+        let leader_id = LeaderId {
+            term: 1,
+            node_id: 0,
+        };
+        SavedState {
+            machine: StateMachine::new(Settings::default()),
+            last: EntryId {
+                leader_id,
+                index: 1,
+            },
+        }
+    }
+
+    /// Reads the state of a snapshot file, and verifies the whole file.
+    ///
+    /// # Errors
+    ///
+    /// As [`snapshot_inspect`](super::snapshot_inspect).
+    pub async fn read<R: AsyncRead + Unpin + Send>(
+        reader: R,
+    ) -> Result<SavedState, SnapshotFileError> {
+        let mut file = FileReader::open(reader, STATE_BYTES_MAX).await?;
+        let last = file.header.snapshot_head()?.last;
+        let last = last.ok_or(SnapshotFileError::EmptyTimeline)?;
+        let machine = file.read_state().await?;
+        while file.next_segment_data().await?.is_some() {}
+        Ok(SavedState { machine, last })
+    }
+
+    /// Checks that a new cluster can be created in this directory.
+    ///
+    /// # Errors
+    ///
+    /// If it has files of a server.
+    pub fn check_empty(data_dir: &Path) -> Result<(), SnapshotFileError> {
+        check_empty(data_dir)
+    }
+
+    /// Like [`create_cluster_from_snapshot`], with no history on the disk, and with this ID for the timeline. The last
+    /// segment of the state must be sealed.
+    ///
+    /// # Errors
+    ///
+    /// If the directory is not empty, or writing fails.
+    pub async fn create_cluster(
+        self,
+        data_dir: &Path,
+        node_name: &str,
+        timeline: TimelineId,
+    ) -> Result<(), SnapshotFileError> {
+        let data_dir = data_dir.to_owned();
+        let new_cluster = NewCluster {
+            node_id: tidings_platform::random(),
+            node_name: node_name.to_owned(),
+            timeline,
+            last: self.last,
+        };
+        blocking(move || {
+            let _lock = open_empty(&data_dir)?;
+            // An offer needs a state, but the installation writes the one in memory instead.
+            let placeholder = [0];
+            let mut incoming = IncomingSnapshot::new(&data_dir);
+            incoming.discard().map_err(data_dir_error(&data_dir))?;
+            incoming.begin(SnapshotOffer {
+                state_bytes: placeholder.len() as u64,
+                state_crc: crc32fast::hash(&placeholder),
+                frame: self.machine.index(),
+                segments: Vec::new(),
+            })?;
+            incoming.write(IncomingFile::State, 0, &placeholder)?;
+            new_cluster.complete(&data_dir, self.machine, incoming)
+        })
+        .await
+    }
 }
 
 /// Runs `work` on the incoming files, on a thread that may block.
@@ -172,6 +305,10 @@ impl NewCluster {
         identity::record_timeline(data_dir, self.timeline)?;
         // Any noted predecessor belonged to another cluster.
         identity::clear_replaced_node_id(data_dir)?;
+        if Catalog::is_attached(&timeline.view()) {
+            // Earlier versions would serve the timeline without its archived frames.
+            DataDir::allow_compressed_history(data_dir).map_err(data_dir_error(data_dir))?;
+        }
         timeline.fork(self.timeline);
         let head = SnapshotHead {
             last: Some(self.last),

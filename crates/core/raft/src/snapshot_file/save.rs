@@ -2,7 +2,7 @@ use std::{io, sync::Arc};
 
 use futures_util::future::BoxFuture;
 use tidings_store::SegmentDigest;
-use tidings_timeline::CapturedState;
+use tidings_timeline::{CapturedState, CommandGroup, StateView};
 use tokio::io::AsyncWrite;
 
 use super::{
@@ -51,11 +51,45 @@ impl Replica {
     where
         W: AsyncWrite + Unpin + Send,
     {
+        self.save(self.capture().await?, writer, history).await
+    }
+
+    /// Writes the state without the history. The file has the changes of records that `change` returns; the timeline
+    /// does not get them.
+    ///
+    /// # Errors
+    ///
+    /// As [`Replica::snapshot_save`].
+    pub async fn snapshot_save_state<W>(
+        &self,
+        writer: W,
+        change: fn(&StateView) -> CommandGroup,
+    ) -> Result<SnapshotInfo, SnapshotFileError>
+    where
+        W: AsyncWrite + Unpin + Send,
+    {
+        let captured = self.capture().await?;
+        let mut state = Arc::unwrap_or_clone(captured.state);
+        let state = blocking(move || {
+            state.change_records(change(state.view()));
+            Ok(Arc::new(state))
+        })
+        .await?;
+        let captured = Captured { state, ..captured };
+        self.save(captured, writer, SaveHistory::Omitted).await
+    }
+
+    async fn save<W: AsyncWrite + Unpin + Send>(
+        &self,
+        captured: Captured,
+        writer: W,
+        history: SaveHistory,
+    ) -> Result<SnapshotInfo, SnapshotFileError> {
         let Captured {
             head,
             state,
             history: pinned,
-        } = self.capture().await?;
+        } = captured;
         let digests = match history {
             SaveHistory::Included => pinned.run_blocking(|pinned| pinned.digests()).await?,
             SaveHistory::Omitted => Vec::new(),

@@ -8,20 +8,18 @@
 //! chunk and `is_last`, so chunks can be neither moved nor cut off.
 
 use std::io::{self, ErrorKind};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::pin::Pin;
-use std::task::{Context, Poll, ready};
 
-use anyhow::Context as _;
 use bytes::Bytes;
-use futures_util::{Stream, stream};
+use futures_util::stream;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use ring::hkdf::{HKDF_SHA256, Salt};
+use ring::rand::{SecureRandom as _, SystemRandom};
 use tidings_text_file::BYTE_ORDER_MARK;
-use tokio::io::{AsyncRead, AsyncReadExt as _, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt as _};
 
-use crate::failure::UsageError;
-use crate::random_key::random_key;
+use crate::chunk_reader::ChunkReader;
 
 /// Marks an encrypted snapshot. Stored: never change it.
 const MAGIC: &[u8; 8] = b"tdgcryp1";
@@ -40,23 +38,41 @@ pub type SnapshotReader = Pin<Box<dyn AsyncRead + Send>>;
 #[derive(Clone)]
 pub struct SnapshotSecret(String);
 
+/// Why a file with a key cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum KeyError {
+    /// The file cannot be read.
+    #[error("cannot read the key in {}", path.display())]
+    Read {
+        /// The file.
+        path: PathBuf,
+        /// The reason.
+        #[source]
+        source: io::Error,
+    },
+    /// The key could be guessed.
+    #[error(
+        "the key in {} has fewer than {SECRET_CHARS_MIN} characters; create one with `openssl rand -hex 32`",
+        path.display()
+    )]
+    TooShort {
+        /// The file.
+        path: PathBuf,
+    },
+}
+
 impl SnapshotSecret {
-    /// Reads the secret from the file of `--key-file`, or of the environment variable.
-    pub fn read(given: Option<&Path>) -> anyhow::Result<Option<SnapshotSecret>> {
-        let variable = std::env::var_os("TIDINGS_SNAPSHOT_KEY_FILE").filter(|it| !it.is_empty());
-        let Some(path) = given.or(variable.as_deref().map(Path::new)) else {
-            return Ok(None);
-        };
-        let text = tidings_text_file::read_secret(path);
-        let text = text.with_context(|| format!("cannot read the key in {}", path.display()))?;
-        if text.len() < SECRET_CHARS_MIN {
-            return Err(UsageError::new(format!(
-                "the key in {} has fewer than {SECRET_CHARS_MIN} characters; create one with `openssl rand -hex 32`",
-                path.display()
-            ))
-            .into());
+    /// Reads the secret from a file.
+    ///
+    /// # Errors
+    /// If the file cannot be read, or the secret is too short.
+    pub fn read(path: &Path) -> Result<SnapshotSecret, KeyError> {
+        let path = path.to_owned();
+        match tidings_text_file::read_secret(&path) {
+            Err(source) => Err(KeyError::Read { path, source }),
+            Ok(text) if text.len() < SECRET_CHARS_MIN => Err(KeyError::TooShort { path }),
+            Ok(text) => Ok(SnapshotSecret(text)),
         }
-        Ok(Some(SnapshotSecret(text)))
     }
 
     fn derive_key(&self, salt: &[u8]) -> io::Result<LessSafeKey> {
@@ -84,8 +100,13 @@ pub struct Encryption {
 
 impl Encryption {
     /// Returns the beginning of the file, too.
-    pub fn start(secret: &SnapshotSecret) -> anyhow::Result<(Encryption, Vec<u8>)> {
-        let salt: [u8; SALT_BYTES] = random_key()?;
+    ///
+    /// # Errors
+    /// If the system provides no randomness.
+    pub fn start(secret: &SnapshotSecret) -> io::Result<(Encryption, Vec<u8>)> {
+        let mut salt = [0; SALT_BYTES];
+        let filled = SystemRandom::new().fill(&mut salt);
+        filled.map_err(|_| io::Error::other("the system provides no randomness"))?;
         let encryption = Encryption {
             key: secret.derive_key(&salt)?,
             number: 0,
@@ -95,6 +116,9 @@ impl Encryption {
     }
 
     /// The next bytes of the file.
+    ///
+    /// # Errors
+    /// If the cipher fails.
     pub fn encrypt(&mut self, plain: &[u8]) -> io::Result<Vec<u8>> {
         self.rest.extend_from_slice(plain);
         let mut encrypted = Vec::new();
@@ -108,6 +132,9 @@ impl Encryption {
     }
 
     /// The end of the file.
+    ///
+    /// # Errors
+    /// If the cipher fails.
     pub fn finish(mut self) -> io::Result<Vec<u8>> {
         let (chunk, mut encrypted) = (std::mem::take(&mut self.rest), Vec::new());
         self.push_chunk(chunk, true, &mut encrypted)?;
@@ -133,8 +160,13 @@ impl Encryption {
     }
 }
 
+/// Whether a file with this beginning needs a key.
+pub(crate) fn is_encrypted(beginning: &[u8]) -> bool {
+    beginning.starts_with(MAGIC)
+}
+
 /// Reads a snapshot file, and decrypts it if necessary.
-pub async fn open(
+pub(crate) async fn open(
     mut file: impl AsyncRead + Send + Unpin + 'static,
     secret: Option<&SnapshotSecret>,
 ) -> io::Result<SnapshotReader> {
@@ -143,7 +175,7 @@ pub async fn open(
         .take(MAGIC.len() as u64)
         .read_to_end(&mut beginning)
         .await?;
-    if beginning != MAGIC {
+    if !is_encrypted(&beginning) {
         return Ok(Box::pin(io::Cursor::new(beginning).chain(file)));
     }
     let Some(secret) = secret else {
@@ -164,10 +196,7 @@ pub async fn open(
         let chunk = decryption.next_chunk().await?;
         Ok(chunk.map(|chunk| (chunk, decryption)))
     });
-    Ok(Box::pin(ChunkReader {
-        chunks: Box::pin(chunks),
-        chunk: Bytes::new(),
-    }))
+    Ok(Box::pin(ChunkReader::new(chunks)))
 }
 
 struct Decryption<R> {
@@ -217,32 +246,6 @@ impl<R: AsyncRead + Unpin> Decryption<R> {
 
 fn invalid(reason: &'static str) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, reason)
-}
-
-/// Reads a stream of chunks as one text.
-struct ChunkReader<S> {
-    chunks: Pin<Box<S>>,
-    /// What is left of the last chunk.
-    chunk: Bytes,
-}
-
-impl<S: Stream<Item = io::Result<Bytes>>> AsyncRead for ChunkReader<S> {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        while self.chunk.is_empty() {
-            match ready!(self.chunks.as_mut().poll_next(cx)) {
-                Some(chunk) => self.chunk = chunk?,
-                None => return Poll::Ready(Ok(())),
-            }
-        }
-        let length = self.chunk.len().min(buffer.remaining());
-        let piece = self.chunk.split_to(length);
-        buffer.put_slice(&piece);
-        Poll::Ready(Ok(()))
-    }
 }
 
 #[cfg(test)]
