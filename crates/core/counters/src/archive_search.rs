@@ -1,4 +1,4 @@
-//! Searches archived frames for a counter's last events on a thread of its own. Counting and `/v1/metrics` share a lock,
+//! Reads archived frames on a thread of its own. Counting and `/v1/metrics` share a lock,
 //! and must not wait for the archive.
 
 use std::sync::mpsc::{self, Receiver, TryRecvError};
@@ -14,7 +14,7 @@ const FRAMES_MAX: usize = 1_000;
 /// After a failure, the same frames are searched again after this time.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
-/// The search of one counter in the archive.
+/// One reader of the archive: the counting, or the search for a counter's last events.
 #[derive(Default)]
 pub(crate) struct ArchiveSearch {
     running: Option<Receiver<Result<Page, HistoryError>>>,
@@ -47,7 +47,7 @@ impl ArchiveSearch {
         let (send, result) = mpsc::channel();
         let search = move || {
             let limit = Limit::new(SEARCH_TIME_MAX);
-            // An error means that the counter was deleted.
+            // An error means that the counter was deleted, or the server stops.
             let _ = send.send(past.page(&question, FRAMES_MAX, &limit));
         };
         // Without the thread, the channel is closed, which counts as a failure.

@@ -156,3 +156,20 @@ async fn counter_finds_its_last_event_in_a_stalled_archive_without_delaying_metr
     })
     .await;
 }
+
+#[tokio::test]
+async fn counting_that_falls_behind_waits_for_the_archive_and_skips_nothing() {
+    let server = server().await;
+    let total = async |name| crate::support::metric(&server, name).await;
+    assert_eq!(total("tidings_events_lag_frames").await, 0);
+    let stall = stall(&server);
+    server.timeline.publish_many("Job", 4);
+    (server.timeline.history().oldest_local).store(14, Ordering::SeqCst);
+    assert_eq!(total("tidings_events_lag_frames").await, 4);
+    drop(stall);
+    eventually("all frames are counted", async || {
+        total("tidings_events_lag_frames").await == 0
+    })
+    .await;
+    assert_eq!(total("tidings_events_frames_missed_total").await, 0);
+}

@@ -14,8 +14,8 @@ use tidings_api::{
 use tidings_event::{DigestFilter, Index, Limits, NewEvent, Timestamp};
 use tidings_timeline::{
     ArchiveFailure, Batch, Broker, BrokerConfig, CommandGroup, EncodedCommands, FrameBatch,
-    HistoryError, HistoryRead, HistoryReader, Outcome, RecordChange, Settings, Stamper,
-    StateMachine, StateView,
+    HistoryError, HistoryRead, HistoryReadBackwards, HistoryReader, Outcome, RecordChange,
+    Settings, Stamper, StateMachine, StateView,
 };
 use tokio::sync::{Semaphore, watch};
 
@@ -74,6 +74,18 @@ impl MemoryHistory {
 }
 
 impl HistoryReader for MemoryHistory {
+    /// Reads one frame, so that a read of a local frame never waits for the archive.
+    fn read_backwards(
+        &self,
+        before: Index,
+        _: usize,
+        want: &DigestFilter,
+    ) -> Result<HistoryReadBackwards, HistoryError> {
+        let first = before.previous().min(self.newest());
+        let bytes = self.read(first, 1, want)?.bytes;
+        Ok(HistoryReadBackwards { bytes, first })
+    }
+
     fn oldest_local(&self) -> Index {
         Index(self.oldest_local.load(Ordering::SeqCst)).max(self.oldest())
     }
