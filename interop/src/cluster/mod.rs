@@ -32,8 +32,10 @@ pub const CLUSTER_TIMEOUT: Duration = Duration::from_secs(60);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Delay between checks of a condition.
 const POLL: Duration = Duration::from_millis(20);
-/// Settings of all agents. Segments are small, so that a short test seals some.
+/// Settings of all agents. Segments are small, so that a short test seals some. They stay plain, so that
+/// those of all servers can be compared.
 const CONFIG: &str = "[store]\nsegment_bytes = \"1MiB\"\nreserve_bytes = \"16MiB\"\n\
+                      plain_history_bytes = \"1TiB\"\n\
                       [http]\ninsecure = true\n";
 
 /// Default number of rounds.
