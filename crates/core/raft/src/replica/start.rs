@@ -103,7 +103,8 @@ async fn open_and_start(
     let machine_ended = machine.end_signal();
     let shared = machine.shared();
     if compresses_history {
-        shared.partial_snapshot.lock().incoming.enable_compression();
+        let incoming = &mut shared.partial_snapshot.lock().incoming;
+        incoming.enable_compression(config.disk.plain_history_bytes);
     }
     match peers {
         Some(_) => shared.stop_on_damage(),

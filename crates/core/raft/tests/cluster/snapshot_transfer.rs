@@ -104,6 +104,7 @@ async fn read_to(subscription: &mut Subscription, last: Index) -> (Vec<Index>, b
 async fn new_servers_receive_a_compressed_history_in_their_own_format() {
     let servers = ["a", "b", "c"].map(|name| {
         let mut server = Server::purging(name, 4000);
+        server.disk.history_compression = HistoryCompression::Auto;
         server.disk.plain_history_bytes = 0;
         server
     });
@@ -125,9 +126,9 @@ async fn new_servers_receive_a_compressed_history_in_their_own_format() {
         ("d", HistoryCompression::None),
         ("e", HistoryCompression::Auto),
     ] {
-        // These keep far more than the whole history plain, unless it arrives with a snapshot.
         let mut server = Server::purging(name, 4000);
         server.disk.history_compression = setting;
+        server.disk.plain_history_bytes = 0;
         let (replica, address) = server.start(3, &cluster.addresses).await;
         until("it has all frames", || replica.state().index >= newest).await;
         in_time("it is ready", replica.ready()).await;

@@ -10,8 +10,8 @@
 //! The received data is not trusted: a segment is accepted only if each of its lines is a frame
 //! with the expected index, and if the segment as a whole matches the offer.
 //!
-//! Segments arrive as plain lines. A server that compresses its history compresses each one at once, because all of
-//! them together may not fit its disk. The newest one stays plain: it may be the active segment.
+//! Segments arrive as plain lines. A server that compresses its history compresses each older one at once, because all
+//! of them together may not fit its disk. The newest one always stays plain: it may be the active segment.
 
 mod install;
 #[cfg(test)]
@@ -131,7 +131,8 @@ pub struct IncomingSnapshot {
     offer: Option<SnapshotOffer>,
     /// The files that are not complete yet.
     missing: BTreeMap<IncomingFile, PartialFile>,
-    compresses: bool,
+    /// Size of the newest lines, which stay plain; `None` if all do.
+    plain_bytes: Option<u64>,
 }
 
 impl IncomingSnapshot {
@@ -142,14 +143,14 @@ impl IncomingSnapshot {
             data_dir: data_dir.to_owned(),
             offer: None,
             missing: BTreeMap::new(),
-            compresses: false,
+            plain_bytes: None,
         }
     }
 
-    /// Stores received segments compressed from now on. The data directory must have
+    /// From now on, compresses received segments that at least `plain_bytes` follow. The data directory must have
     /// [the format for it](crate::DataDir::allow_compressed_history).
-    pub fn enable_compression(&mut self) {
-        self.compresses = true;
+    pub fn enable_compression(&mut self, plain_bytes: u64) {
+        self.plain_bytes = Some(plain_bytes);
     }
 
     /// Begins with an offer, which replaces an earlier one. Returns the files to fetch: without
@@ -358,7 +359,10 @@ impl IncomingSnapshot {
             IncomingFile::Segment(first) => {
                 match offer.segments.iter().find(|s| s.first == first) {
                     Some(segment) => {
-                        let compresses = self.compresses && offer.segments.last() != Some(segment);
+                        let newer = offer.segments.iter().filter(|it| it.first > first);
+                        let newer_bytes: u64 = newer.map(|it| it.bytes).sum();
+                        let compresses =
+                            self.plain_bytes.is_some_and(|it| newer_bytes >= it.max(1));
                         self.complete_segment(segment, &path, compresses)
                     }
                     None => return Err(IncomingError::Incomplete { file }),

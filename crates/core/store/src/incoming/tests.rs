@@ -208,7 +208,8 @@ fn transfer_works_between_plain_and_compressed_histories() {
         }
         if target_compresses {
             target.compress();
-            incoming.enable_compression();
+            // The last two segments stay plain.
+            incoming.enable_compression(expected[3].len() as u64 + 1);
         }
         // The target has the first segment. A second attempt finds everything.
         let missing = expected[1..].concat().len() + source.timeline.snapshot().len();
@@ -227,7 +228,7 @@ fn transfer_works_between_plain_and_compressed_histories() {
 
         let history = reopened(target.dir.path(), frames);
         for (at, (segment, lines)) in history.segments().iter().zip(&expected).enumerate() {
-            assert_eq!(segment.compressed, target_compresses && at < 3, "{case}");
+            assert_eq!(segment.compressed, target_compresses && at < 2, "{case}");
             let read = history
                 .reader()
                 .read(segment.first, usize::MAX, &DigestFilter::All);
