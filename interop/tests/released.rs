@@ -18,7 +18,7 @@ use rustix::process::Signal;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use tidings_interop::cluster::wait_for;
+use tidings_interop::cluster::wait_within;
 use tidings_interop::{
     Agent, AgentOptions, Namespace, RunningProgram, path_from_env, request, tidings,
 };
@@ -267,7 +267,8 @@ fn check_tiers(release: Release, archive: &str) -> Result<()> {
         agent
             .request("POST", "/v1/history/head", &[], b"")?
             .json()?;
-        wait_for(&format!("the segments to follow {config:?}"), || {
+        // An upload waits for the indexer, which gets little time on a busy machine.
+        wait_within(Duration::from_secs(360), &config, || {
             Ok(is_done(count_files("ndjson")?, count_files("zst")?).then_some(()))
         })?;
         // After a start, few frames are in memory.

@@ -291,7 +291,7 @@ impl Cluster {
 /// smaller than the archive.
 fn tiers_config(events: u64, archive: &Path) -> String {
     let bytes = events * EVENT_BYTES;
-    let segment_bytes = (bytes / 32).clamp(1 << 20, 64 << 20);
+    let segment_bytes = segment_bytes(events);
     let (plain_bytes, local_frames) = (bytes / 8, events / 3);
     let cache_bytes = (bytes / 50).max(1 << 20);
     format!(
@@ -308,6 +308,11 @@ cache_bytes = "{cache_bytes}B"
 snapshot_interval = "30s"
 "#
     )
+}
+
+/// The size of segments in a day with this many events.
+pub fn segment_bytes(events: u64) -> u64 {
+    (events * EVENT_BYTES / 32).clamp(1 << 20, 64 << 20)
 }
 
 pub fn policy_of(team: Team) -> &'static str {

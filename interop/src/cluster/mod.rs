@@ -307,14 +307,26 @@ pub(crate) fn get(address: SocketAddr, target: &str) -> Result<Value> {
 ///
 /// # Errors
 /// Those of `check`, and when it returns no value in time.
-pub fn wait_for<T>(what: &str, mut check: impl FnMut() -> Result<Option<T>>) -> Result<T> {
-    let deadline = Instant::now() + CLUSTER_TIMEOUT;
+pub fn wait_for<T>(what: &str, check: impl FnMut() -> Result<Option<T>>) -> Result<T> {
+    wait_within(CLUSTER_TIMEOUT, what, check)
+}
+
+/// Like [`wait_for`], with another time limit.
+///
+/// # Errors
+/// Those of `check`, and when it returns no value in time.
+pub fn wait_within<T>(
+    limit: Duration,
+    what: &str,
+    mut check: impl FnMut() -> Result<Option<T>>,
+) -> Result<T> {
+    let deadline = Instant::now() + limit;
     loop {
         if let Some(value) = check()? {
             return Ok(value);
         }
         if Instant::now() > deadline {
-            bail!("waited {CLUSTER_TIMEOUT:?} for {what}");
+            bail!("waited {limit:?} for {what}");
         }
         sleep(POLL);
     }

@@ -3,6 +3,7 @@
 use std::thread;
 
 use anyhow::{Result, anyhow, ensure};
+use jiff::Timestamp;
 use tidings_generator::rfc3339;
 use tidings_interop::cluster::wait_for;
 use tidings_interop::{ObjectStorage, StorageProgram};
@@ -22,6 +23,8 @@ struct Site {
     store: ObjectStorage,
     published: Published,
     archived: u64,
+    /// Later than all archived events, including the servers' own.
+    started: Timestamp,
 }
 
 impl Site {
@@ -35,12 +38,14 @@ impl Site {
             archived = published.add_segment(servers.client(0))?;
         }
         servers.await_archive("LocalOldest", archived + 1)?;
+        published.part_transactions = 20;
         Ok(Site {
             servers,
             proxy,
             store,
             published,
             archived,
+            started: Timestamp::now(),
         })
     }
 }
@@ -52,7 +57,11 @@ fn count_of_lines(end: u64) -> String {
 }
 
 /// Checks the readers that need no archived frame.
-fn check_recent_reads(client: Client<'_>, published: &Published, archived: u64) -> Result<()> {
+fn check_recent_reads(
+    client: Client<'_>,
+    published: &Published,
+    (archived, since): (u64, Timestamp),
+) -> Result<()> {
     published.check_stream(client, archived + 1)?;
     let page = client.get("/v1/history?namespace=*&limit=10")?;
     ensure!(
@@ -67,8 +76,9 @@ fn check_recent_reads(client: Client<'_>, published: &Published, archived: u64) 
     let events: usize = recent.map(|(_, facts)| facts.len()).sum();
     let count = client.get(&target)?;
     ensure!(count["Total"] == events, "not {events} events: {count}");
-    // The archived events are years old.
-    client.get("/v1/history/count?namespace=*&by=type&since=1h")?;
+    client.get(&format!(
+        "/v1/history/count?namespace=*&by=type&since={since}"
+    ))?;
     client.get("/v1/health/ready").map(drop)
 }
 
@@ -95,7 +105,7 @@ fn slow_store_delays_only_uploads_and_old_reads() -> Result<()> {
                 Ok((proxy.stalled_reads() > 0).then_some(()))
             })?;
             let sealed = published.add_segment(client)?;
-            check_recent_reads(client, &published, site.archived)?;
+            check_recent_reads(client, &published, (site.archived, site.started))?;
             site.servers.await_archive("BacklogSegments", 1)?;
             anyhow::Ok(sealed)
         };
@@ -132,10 +142,10 @@ fn store_that_is_killed_during_an_upload_leaves_a_visible_backlog() -> Result<()
     assert_eq!(archive["LocalOldest"], site.archived + 1);
     assert_eq!(client.metric("tidings_archive_failing")?, 1.0);
     assert_eq!(client.metric("tidings_archive_backlog_segments")?, 2.0);
-    assert!(client.metric("tidings_archive_backlog_bytes")? > 500_000.0);
+    assert!(client.metric("tidings_archive_backlog_bytes")? > 50_000.0);
     let status = String::from_utf8(client.try_run("status")?.stdout)?;
     assert!(status.contains(PREFIX), "{status}");
-    check_recent_reads(client, published, site.archived)?;
+    check_recent_reads(client, published, (site.archived, site.started))?;
     let refused = client.send("GET", &count_of_lines(site.archived / 3), "")?;
     assert_eq!(refused.error_code()?, "archive_unavailable");
     assert!(
@@ -148,7 +158,7 @@ fn store_that_is_killed_during_an_upload_leaves_a_visible_backlog() -> Result<()
     site.servers.agents[0].kill()?;
     site.servers.agents[0].restart_in_place()?;
     site.servers.await_ready()?;
-    check_recent_reads(client, published, site.archived)?;
+    check_recent_reads(client, published, (site.archived, site.started))?;
 
     site.store.restart()?;
     site.servers.await_archive("LocalOldest", sealed + 1)?;

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use parking_lot::{Condvar, Mutex};
-use tidings_interop::cluster::wait_for;
+use tidings_interop::cluster::wait_within;
+
+use crate::servers::UPLOAD_TIMEOUT;
 
 /// A slow store waits this long before each request, and before each piece of a body.
 const SLOW_DELAY: Duration = Duration::from_millis(100);
@@ -105,9 +107,11 @@ impl Proxy {
     pub fn stop_upload<T>(&self, step: UploadStep, cause: impl FnOnce() -> Result<T>) -> Result<T> {
         self.shared.state.lock().stop_at = Some(step);
         let result = cause()?;
-        wait_for(&format!("an upload to reach {step:?}"), || {
-            Ok(self.shared.state.lock().is_upload_stopped.then_some(()))
-        })?;
+        wait_within(
+            UPLOAD_TIMEOUT,
+            &format!("an upload to reach {step:?}"),
+            || Ok(self.shared.state.lock().is_upload_stopped.then_some(())),
+        )?;
         Ok(result)
     }
 

@@ -14,13 +14,15 @@ use crate::servers::Client;
 
 /// The times of the events: four days of November 2023.
 pub const TIMES: Range<u32> = 1_700_000_000..1_700_000_000 + 4 * DAY_SECONDS;
-/// A part has this many transactions of each team: about 500 kB, which are several blocks.
+/// By default, a part has this many transactions of each team: about 500 kB, which are several blocks.
 const PART_TRANSACTIONS: usize = 150;
 /// Events of each team. No test publishes all of them.
 const EVENTS: u64 = 4_000;
 
 pub struct Published {
     generators: [Generator; 2],
+    /// Transactions of each team in a part.
+    pub part_transactions: usize,
     /// The events of each acknowledged frame.
     pub frames: BTreeMap<u64, Vec<Fact>>,
 }
@@ -48,6 +50,7 @@ impl Published {
         let generator = |team: Team| Generator::new(team, EVENTS, TIMES, Random::new(team as u64));
         Published {
             generators: [Team::Shop, Team::Data].map(generator),
+            part_transactions: PART_TRANSACTIONS,
             frames: BTreeMap::new(),
         }
     }
@@ -64,7 +67,7 @@ impl Published {
 
     pub fn add_part(&mut self, client: Client<'_>) -> Result<()> {
         let [shop, data] = &mut self.generators;
-        let pairs = shop.zip(data).take(PART_TRANSACTIONS);
+        let pairs = shop.zip(data).take(self.part_transactions);
         let transactions: Vec<Transaction> = pairs.flat_map(<[_; 2]>::from).collect();
         let body: String = transactions.iter().map(|it| &*it.line).collect();
         // An election can reject some lines. The events have IDs, so a repeat adds only those.
@@ -95,6 +98,16 @@ impl Published {
             let line = stream.next_frame_text();
             self.check_line(index, &line.with_context(|| format!("frame {index}"))?)
         })
+    }
+
+    /// Checks that a page of the history has every frame up to the newest acknowledged one.
+    pub fn check_page(&self, page: &str) -> Result<()> {
+        let fields: BTreeMap<&str, &RawValue> = serde_json::from_str(page)?;
+        let frames = fields.get("Frames").with_context(|| page.to_owned())?;
+        let frames: Vec<&RawValue> = serde_json::from_str(frames.get())?;
+        ensure!(frames.len() as u64 >= self.newest(), "{page:.300}");
+        let mut numbered = (1..).zip(frames);
+        numbered.try_for_each(|(index, frame)| self.check_line(index, frame.get()))
     }
 
     /// Checks that a line is the frame with this index, and has the events that were acknowledged.

@@ -3,23 +3,37 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::{Command, Output};
+use std::thread::sleep;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
-use tidings_interop::cluster::wait_for;
+use tidings_interop::cluster::{wait_for, wait_within};
 use tidings_interop::{Agent, AgentOptions, Response, process, request, tidings};
 
 /// The token of the servers, which permits everything.
 pub const TOKEN: &str = "the-token-of-the-servers-with-an-archive";
 
 /// Keeps few frames in memory, so that streams read the tiers. The caller appends keys of `[store]`.
-pub const CONFIG: &str = "[broker]\nring_bytes = \"1MiB\"\n[store]\nlog_compression = \"none\"\n";
+pub const CONFIG: &str = r#"
+[limits]
+transaction_bytes = "1MiB"
+[broker]
+ring_bytes = "1MiB"
+[store]
+log_compression = "none"
+"#;
 
 /// Keys of `[store]` that compress every sealed segment.
 pub const COMPRESS_ALL: &str = "history_compression = \"zstd\"\nplain_history_bytes = \"0B\"\n";
 
 /// A key of `[archive]` that removes every archived segment from the disk.
 pub const KEEP_NOTHING: &str = "local_bytes = \"1B\"\n";
+
+/// An upload waits for its segment's index, which a thread of low priority builds. On a busy machine, that is slow.
+pub const UPLOAD_TIMEOUT: Duration = Duration::from_secs(360);
+/// Pause after a status that does not meet a condition. Frequent requests would take the processor from the indexer.
+const STATUS_INTERVAL: Duration = Duration::from_millis(200);
 
 pub struct Servers {
     pub agents: Vec<Agent>,
@@ -105,9 +119,13 @@ impl Servers {
     pub fn await_status(&self, what: &str, condition: impl Fn(&Value) -> bool) -> Result<()> {
         for (agent, client) in self.agents.iter().zip(self.clients()) {
             let mut status = Value::Null;
-            let reached = wait_for(what, || {
+            let reached = wait_within(UPLOAD_TIMEOUT, what, || {
                 status = client.status()?;
-                Ok(condition(&status).then_some(()))
+                let is_reached = condition(&status);
+                if !is_reached {
+                    sleep(STATUS_INTERVAL);
+                }
+                Ok(is_reached.then_some(()))
             });
             reached.with_context(|| format!("{status}\n{}", agent.log_tail()))?;
         }

@@ -1,13 +1,13 @@
 //! `kill -9` of the leader at each step of an upload.
 
 use anyhow::{Result, ensure};
-use tidings_interop::cluster::wait_for;
+use tidings_interop::cluster::wait_within;
 use tidings_interop::{ObjectStorage, StorageProgram};
 
 use crate::objects::{self, PREFIX};
 use crate::proxy::{Proxy, UploadStep};
 use crate::published::Published;
-use crate::servers::{COMPRESS_ALL, CONFIG, KEEP_NOTHING, Servers};
+use crate::servers::{COMPRESS_ALL, CONFIG, KEEP_NOTHING, Servers, UPLOAD_TIMEOUT};
 
 #[test]
 fn g2_leaders_that_are_killed_during_uploads_to_seaweedfs_lose_nothing() -> Result<()> {
@@ -27,6 +27,7 @@ fn kill_leaders(program: StorageProgram) -> Result<()> {
     let config = format!("{CONFIG}{COMPRESS_ALL}{archive}{KEEP_NOTHING}");
     let mut servers = Servers::start(3, &config)?;
     let (mut published, mut archived) = (Published::new(), 0);
+    published.part_transactions = 20;
     for step in UploadStep::ALL {
         let client = servers.client(0);
         let sealed = proxy.stop_upload(step, || published.add_segment(client))?;
@@ -44,7 +45,8 @@ fn kill_leaders(program: StorageProgram) -> Result<()> {
         proxy.abort_upload();
 
         let survivor = servers.client((leader + 1) % 3);
-        wait_for(&format!("the next leader's upload after {step:?}"), || {
+        let what = format!("the next leader's upload after {step:?}");
+        wait_within(UPLOAD_TIMEOUT, &what, || {
             let newest = survivor.status()?["Archive"]["Newest"].as_u64();
             Ok((newest == Some(sealed)).then_some(()))
         })?;
@@ -53,11 +55,17 @@ fn kill_leaders(program: StorageProgram) -> Result<()> {
         archived = sealed;
     }
     servers.await_archive("LocalOldest", archived + 1)?;
+    // Streams would find these few frames in memory.
     for client in servers.clients() {
-        published.check_stream(client, 1)?;
+        let page = client.send(
+            "GET",
+            "/v1/history?namespace=*&after=0&limit=1000&timeout=5m",
+            "",
+        )?;
+        published.check_page(&page.text())?;
     }
     servers.client(0).run("verify --cluster")?;
-    wait_for("one object for each segment", || {
+    wait_within(UPLOAD_TIMEOUT, "one object for each segment", || {
         Ok((objects::segments(&store)?.len() == UploadStep::ALL.len()).then_some(()))
     })?;
     objects::check_frames(&store, &published, archived)
