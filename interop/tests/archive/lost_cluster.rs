@@ -8,7 +8,7 @@ use tidings_interop::{ObjectStorage, StorageProgram};
 use crate::answers::{Past, Replay};
 use crate::objects::{self, PREFIX};
 use crate::receiver::{Behavior, Receiver};
-use crate::servers::{COMPRESS_ALL, CONFIG, Servers, TOKEN};
+use crate::servers::{COMPRESS_ALL, CONFIG, NO_SNAPSHOTS, Servers, TOKEN};
 
 const WEBHOOK_SECRET: &str = "the-bearer-token-of-a-webhook";
 
@@ -16,7 +16,8 @@ const WEBHOOK_SECRET: &str = "the-bearer-token-of-a-webhook";
 fn lost_cluster_starts_from_the_bucket_and_new_servers_copy_nothing() -> Result<()> {
     let store = ObjectStorage::start(StorageProgram::Garage)?;
     let archive = store.config(store.address(), PREFIX);
-    let config = format!("{CONFIG}{COMPRESS_ALL}{archive}");
+    let tiers = format!("{CONFIG}{COMPRESS_ALL}{archive}");
+    let config = format!("{tiers}{NO_SNAPSHOTS}");
     let mut lost = Servers::start(3, &config)?;
     let client = lost.client(0);
     let url = Receiver::start(|_| Behavior::Accept)?.url();
@@ -26,7 +27,7 @@ fn lost_cluster_starts_from_the_bucket_and_new_servers_copy_nothing() -> Result<
     let answers = past.ask(client, "*")?;
     // The cluster is quiet. It seals the last segment by age, and stores a snapshot.
     lost.restart(&format!(
-        "{config}seal_after = \"1s\"\nsnapshot_interval = \"1s\"\n"
+        "{tiers}seal_after = \"1s\"\nsnapshot_interval = \"1s\"\n"
     ))?;
     lost.await_archive("Newest", past.published.newest())?;
     lost.await_archive("SnapshotIndex", past.published.newest())?;

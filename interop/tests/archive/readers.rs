@@ -7,7 +7,7 @@ use tidings_interop::{Agent, AgentOptions, ObjectStorage, StorageProgram};
 
 use crate::answers::{Past, Replay};
 use crate::objects::{self, PREFIX};
-use crate::servers::{COMPRESS_ALL, CONFIG, Client, Servers};
+use crate::servers::{COMPRESS_ALL, CONFIG, Client, NO_SNAPSHOTS, Servers};
 
 /// Counters of the bytes that a server has read from each tier.
 const READ_BYTES: [&str; 3] = [
@@ -35,7 +35,7 @@ fn answers_stay_the_same_when_segments_are_compressed_and_archived() -> Result<(
     std::fs::write(&head, operator.run("verify --head")?)?;
 
     let archive = store.config(store.address(), PREFIX);
-    let config = format!("{CONFIG}{COMPRESS_ALL}{archive}");
+    let config = format!("{CONFIG}{COMPRESS_ALL}{archive}{NO_SNAPSHOTS}");
     servers.restart(&config)?;
     let archived = past.sealed[past.sealed.len() - 1];
     servers.await_archive("Newest", archived)?;

@@ -27,8 +27,11 @@ log_compression = "none"
 /// Keys of `[store]` that compress every sealed segment.
 pub const COMPRESS_ALL: &str = "history_compression = \"zstd\"\nplain_history_bytes = \"0B\"\n";
 
-/// A key of `[archive]` that removes every archived segment from the disk.
-pub const KEEP_NOTHING: &str = "local_bytes = \"1B\"\n";
+/// A key of `[archive]`. Without it, the first snapshot seals a segment at a random moment.
+pub const NO_SNAPSHOTS: &str = "snapshot_interval = \"off\"\n";
+
+/// Keys of `[archive]` that remove every archived segment from the disk, and store no snapshots.
+pub const KEEP_NOTHING: &str = "local_bytes = \"1B\"\nsnapshot_interval = \"off\"\n";
 
 /// An upload waits for its segment's index, which a thread of low priority builds. On a busy machine, that is slow.
 pub const UPLOAD_TIMEOUT: Duration = Duration::from_secs(360);
