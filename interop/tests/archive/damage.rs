@@ -19,7 +19,7 @@ const COMMANDS: [&str; 4] = [
 
 #[test]
 fn missing_and_damaged_objects_are_named_and_can_be_put_back() -> Result<()> {
-    let store = ObjectStorage::start(StorageProgram::SeaweedFs)?;
+    let store = ObjectStorage::start(StorageProgram::Garage)?;
     let archive = store.config(store.address(), PREFIX);
     let config = format!("{CONFIG}{archive}{KEEP_NOTHING}");
     let mut servers = Servers::start(1, &config)?;

@@ -71,6 +71,9 @@ fn answers_stay_the_same_when_segments_are_compressed_and_archived() -> Result<(
             ensure!(server.metric(name)? > before?, "{name} has not increased");
         }
     }
+    let page = team_at_relay.send("GET", "/v1/history?namespace=shop&limit=1", "")?;
+    let oldest_local = (past.sealed[2] + 1).to_string();
+    assert_eq!(page.header("x-tidings-oldest-local"), Some(&*oldest_local));
     past.published.check_stream(operator, 1)?;
     Replay::start(team_at_relay)?.check(&past.published)?;
     operator.run("verify --cluster")?;
