@@ -26,6 +26,7 @@ const SEAWEEDFS_PORTS: [&str; 8] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StorageProgram {
     /// Stores a body whose SHA-256 digest is wrong, accepts any region, and creates a bucket at the first upload.
+    /// After each start, it delays uploads for up to 20 seconds.
     SeaweedFs,
     /// Ignores the conditions of writes.
     Garage,

@@ -24,17 +24,26 @@ fn directory_keeps_the_contract() -> Result<()> {
 
 #[test]
 fn seaweedfs_keeps_the_contract() -> Result<()> {
-    check_server(&mut ObjectStorage::start(StorageProgram::SeaweedFs)?)
+    check_server(&ObjectStorage::start(StorageProgram::SeaweedFs)?)
 }
 
 #[test]
 fn garage_keeps_the_contract() -> Result<()> {
     let mut storage = ObjectStorage::start(StorageProgram::Garage)?;
-    check_server(&mut storage)?;
+    check_server(&storage)?;
     // SeaweedFS accepts any region.
     let client = open(&storage, "s3://archive", &[("AWS_REGION", "eu-west-1")])?;
     let remedy = "set archive.region to \"us-east-1\"";
-    check_error(client.get("a"), BucketErrorKind::Unavailable, remedy)
+    check_error(client.get("a"), BucketErrorKind::Unavailable, remedy)?;
+
+    let client = open(&storage, "s3://archive", &[])?;
+    client.put("a", "kept".into())?;
+    storage.stop();
+    let remedy = "that the server runs";
+    check_error(client.get("a"), BucketErrorKind::Unavailable, remedy)?;
+    storage.restart()?;
+    assert_eq!(client.get("a")?, "kept");
+    Ok(())
 }
 
 /// A client with the server's key, unless `variables` replace a part of it.
@@ -58,7 +67,7 @@ fn open(
     Ok(open_with_variables(&config, &value)?)
 }
 
-fn check_server(storage: &mut ObjectStorage) -> Result<()> {
+fn check_server(storage: &ObjectStorage) -> Result<()> {
     use BucketErrorKind::{Denied, Unavailable};
     // Its name begins with the client's prefix, but it belongs to another one.
     storage.put("team/production/a", b"other")?;
@@ -79,11 +88,6 @@ fn check_server(storage: &mut ObjectStorage) -> Result<()> {
         check_error::<()>(Err(error), Denied, "access key")?;
         check_error(wrong.list(""), Denied, "access key")?;
     }
-
-    storage.stop();
-    check_error(client.get("day=1/a"), Unavailable, "that the server runs")?;
-    storage.restart()?;
-    assert_eq!(client.get("day=1/a")?, "kept");
     Ok(())
 }
 
