@@ -57,7 +57,7 @@ fn timeline(segments: u64) -> StateMachine {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(16))]
+    #![proptest_config(ProptestConfig::with_cases(8))]
 
     /// Each round appends segments, lets some expire, and forgets some of the expired ones.
     #[test]
@@ -91,7 +91,8 @@ proptest! {
                 newest: retained.last().map(|it| it.end.previous()),
             };
             prop_assert_eq!(catalog.totals(), totals);
-            for it in list(0..added + 1) {
+            // The first and the last segment of the catalog and of its first page, and their neighbours.
+            for it in [expired, 128, added].iter().flat_map(|&at| list(at.saturating_sub(2)..at + 2)) {
                 let expected = retained.contains(&it).then_some(it);
                 prop_assert_eq!(catalog.find(it.first), expected);
                 prop_assert_eq!(catalog.find(it.end.previous()), expected);

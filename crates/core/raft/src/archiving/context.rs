@@ -143,7 +143,10 @@ pub(super) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, ArchiveError> {
     let done = tidings_platform::spawn_blocking(work).await;
-    done.map_err(|_| ArchiveError::Interrupted)
+    done.map_err(|error| match error.is_cancelled() {
+        true => ArchiveError::Interrupted,
+        false => ArchiveError::Panic(error),
+    })
 }
 
 /// Runs requests to the bucket on a thread that may block.
@@ -155,11 +158,19 @@ pub(super) async fn request<T: Send + 'static>(
     Ok(blocking(move || requests(&*bucket)).await??)
 }
 
+/// False for the entry with which a restore has marked frames that the bucket lacked.
+fn was_uploaded(segment: &ArchivedSegment) -> bool {
+    segment.object_bytes > 0
+}
+
 /// Whether the bucket has the object of a segment, up to its last byte.
 pub(super) async fn has_object(
     config: &ArchiveConfig,
     segment: &ArchivedSegment,
 ) -> Result<bool, ArchiveError> {
+    if !was_uploaded(segment) {
+        return Ok(false);
+    }
     let (name, end) = (segment.object_name(), segment.object_bytes);
     request(config, move |bucket| {
         match bucket.get_range(&name, end - 1..end) {
@@ -177,7 +188,8 @@ pub(super) async fn check_bucket(
     catalog: &Catalog,
     timeline: TimelineId,
 ) -> Result<(), ArchiveError> {
-    let newest: Vec<_> = catalog.newest_segments().take(PROBED_OBJECTS_MAX).collect();
+    let newest = catalog.newest_segments().filter(was_uploaded);
+    let newest: Vec<_> = newest.take(PROBED_OBJECTS_MAX).collect();
     for segment in &newest {
         if has_object(config, segment).await? {
             return Ok(());

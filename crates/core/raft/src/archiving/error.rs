@@ -4,6 +4,7 @@ use tidings_archive::{BucketError, CatalogError};
 use tidings_event::Index;
 use tidings_store::{SegmentError, StoreError};
 use tidings_timeline::Rejection;
+use tokio::task::JoinError;
 
 use crate::error::ProposeError;
 
@@ -13,11 +14,13 @@ pub(super) enum ArchiveError {
     /// Not a failure: the leader or the catalog has changed, or the server is stopping.
     #[error("the step was interrupted")]
     Interrupted,
+    #[error("a step of archiving ended with a panic, which is a bug in tidings")]
+    Panic(#[source] JoinError),
     #[error(transparent)]
     Bucket(#[from] BucketError),
     #[error(
         "the timeline has an archive at {location}, but this server has no archive.url: it cannot read archived \
-         events, and removes no history; set archive.url, or give up the archive with archive.detach"
+         events, and applies no retention; set archive.url, or give up the archive with archive.detach"
     )]
     NoBucket { location: String },
     #[error(
@@ -40,7 +43,7 @@ pub(super) enum ArchiveError {
     ReadBack { object: String },
     #[error(
         "{object} is missing or truncated, so this server keeps its own copy and all newer segments: restore the \
-         object from a version or a backup of the bucket"
+         object from a version or a backup of the bucket, and copy the segment's file elsewhere meanwhile"
     )]
     LostObject { object: String },
     #[error("cannot read or remove a segment on this server")]

@@ -282,6 +282,56 @@ async fn sweep_deletes_only_second_objects_of_recorded_segments() {
 }
 
 #[tokio::test]
+async fn panic_during_an_upload_shows_in_the_status() {
+    let fixture = Fixture::new();
+    let bucket = &fixture.bucket;
+    bucket.set_hook(|_, _| panic!("planted by the test"));
+    let replica = fixture.server.open().await;
+    add_segments(&replica, 1).await;
+    until_problem(&replica, "ended with a panic").await;
+    bucket.set_hook(|_, _| None);
+    until_archived(&replica, 1).await;
+    replica.shutdown().await;
+}
+
+#[tokio::test]
+async fn uploads_continue_after_frames_that_a_restore_has_marked_as_missing() {
+    let mut fixture = Fixture::new();
+    let archive = fixture.server.config.archive.take();
+    fixture.retain_frames(0);
+    let replica = fixture.server.open().await;
+    add_segments(&replica, 1).await;
+    let time = replica.now();
+    let missing = ArchivedSegment {
+        timeline: TimelineId(1),
+        first: Index(1),
+        end: Index(FRAMES + 1),
+        bytes: 0,
+        object_bytes: 0,
+        first_time: time,
+        last_time: time,
+        earliest_event: time,
+        latest_event: time,
+        digest: DigestPrefix::of(b""),
+        tag: DigestPrefix::of(b""),
+        search_index_offset: 0,
+        search_index_bytes: 0,
+    };
+    let mut group = CommandGroup::new();
+    Catalog::attach(&mut group, "memory://a").unwrap();
+    let empty = Catalog::of(&replica.state());
+    empty.append(&mut group, &[missing]).unwrap();
+    replica.propose(group).await.unwrap();
+    replica.shutdown().await;
+
+    fixture.server.config.archive = archive;
+    let replica = fixture.server.open().await;
+    add_segments(&replica, 1).await;
+    until_archived(&replica, 2).await;
+    replica.shutdown().await;
+}
+
+#[tokio::test]
 async fn quiet_segment_is_sealed_by_its_age() {
     let fixture = Fixture::new();
     let replica = fixture.server.open().await;
