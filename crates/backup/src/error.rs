@@ -53,8 +53,8 @@ pub enum BackupError {
     },
     /// A restore has no state to begin with.
     #[error(
-        "there is no snapshot in {folder}; --without-snapshot derives the entries from the whole history, but has no \
-         tokens, webhooks or other records"
+        "there is no snapshot in {folder}; restore the timeline that it continues, if `tidings archive list` shows \
+         one. Otherwise, --without-snapshot derives the entries from the whole history, but has no tokens, webhooks or other records"
     )]
     NoSnapshot {
         /// The folder of snapshots, with the bucket's location.

@@ -148,7 +148,7 @@ fn to_text(plan: &RestorePlan) -> String {
                 local_time::describe(snapshot.time)
             ));
             if !plan.has_secrets {
-                lines.push("lost: applications, and the secrets of webhooks, inboxes and issuers, because the snapshot is not encrypted; webhooks that had secrets are paused".to_owned());
+                lines.push("lost: any applications, and any secrets of webhooks, inboxes and issuers, because the snapshot is not encrypted; webhooks that had secrets are paused".to_owned());
             }
             if snapshot.frame < plan.newest {
                 lines.push(format!(
