@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use tidings_history::{Limit, Page, Past, Question};
-use tidings_timeline::HistoryError;
+use tidings_timeline::{ArchiveFailure, HistoryError};
 
 /// How long one thread searches, and how many frames it returns.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(10);
@@ -19,11 +19,17 @@ const RETRY_DELAY: Duration = Duration::from_secs(10);
 pub(crate) struct ArchiveSearch {
     running: Option<Receiver<Result<Page, HistoryError>>>,
     failed_at: Option<Instant>,
+    has_lost_object: bool,
 }
 
 impl ArchiveSearch {
     pub fn is_running(&self) -> bool {
         self.running.is_some()
+    }
+
+    /// Whether the last attempt has found an object missing or damaged.
+    pub fn has_lost_object(&self) -> bool {
+        self.has_lost_object
     }
 
     /// Starts a thread for the question, or returns the result of the last one if it has ended. Never blocks.
@@ -39,6 +45,10 @@ impl ArchiveSearch {
             received => received.ok(),
         };
         self.running = None;
+        self.has_lost_object = matches!(
+            &result,
+            Some(Err(HistoryError::Archive { failure, .. })) if *failure != ArchiveFailure::Unreachable
+        );
         self.failed_at = (!matches!(result, Some(Ok(_)))).then(Instant::now);
         result
     }

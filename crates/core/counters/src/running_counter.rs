@@ -22,6 +22,8 @@ use crate::tally::{Match, Tally};
 const SEARCH_EVENTS_MAX: usize = 1_000;
 /// The same for a counter with groups or objects, which needs the last event of each.
 const GROUP_SEARCH_EVENTS_MAX: usize = 100_000;
+/// It goes back this far in the archive, which finds a monthly event. Without a limit, each server would download years.
+const ARCHIVE_SEARCH_DAYS_MAX: i64 = 35;
 
 /// Minimum time between two checkpoints of a counter.
 const CHECKPOINT_INTERVAL_MIN: Duration = Duration::from_secs(1);
@@ -208,6 +210,11 @@ impl RunningCounter {
             }
         };
         let searched = if is_archived(&question.frames, past) {
+            let since = now.as_unix_micros() - ARCHIVE_SEARCH_DAYS_MAX * 86_400_000_000;
+            let first = past
+                .history()
+                .recorded_since(Timestamp::from_unix_micros(since));
+            question.frames.start = question.frames.start.max(first);
             let Some(page) = search.in_archive.poll(past, question) else {
                 return;
             };
@@ -307,7 +314,9 @@ impl RunningCounter {
             stored: self.stored.clone(),
             owner: self.owner.clone(),
             problem: self.compiled.as_ref().err().cloned(),
-            is_searching: self.search.is_some() || self.unmerged.is_some(),
+            // The search retries a lost object, but must not keep the counter's alert from firing.
+            is_searching: (self.search.as_ref()).is_some_and(|it| !it.in_archive.has_lost_object())
+                || self.unmerged.is_some(),
             count: self.tally.count,
             overflow: self.tally.overflow,
             is_full: self.tally.is_full,

@@ -29,6 +29,8 @@ pub struct ReaderConfig {
     pub cache_path: PathBuf,
     /// The size limit of that file.
     pub cache_bytes_max: u64,
+    /// The cache is emptied when its disk would have less free space than this.
+    pub free_bytes_min: u64,
 }
 
 /// What an [`ArchiveReader`] has done since the start.
@@ -59,7 +61,11 @@ impl ArchiveReader {
     /// there is one.
     #[must_use]
     pub fn new(bucket: Option<Arc<dyn Bucket>>, config: ReaderConfig) -> Arc<ArchiveReader> {
-        let cache = DiskCache::new(config.cache_path, config.cache_bytes_max);
+        let cache = DiskCache::new(
+            config.cache_path,
+            config.cache_bytes_max,
+            config.free_bytes_min,
+        );
         Arc::new(ArchiveReader {
             fetcher: bucket.map(|bucket| Fetcher::new(bucket, cache)),
             decoders: Mutex::new(LruCache::new(OPEN_OBJECTS_MAX)),
@@ -78,6 +84,13 @@ impl ArchiveReader {
             cache_misses: of_fetcher(|it| it.cache_misses.load(Ordering::Relaxed)),
             failures: self.failures.load(Ordering::Relaxed),
             blocks_read: self.blocks.blocks_read(),
+        }
+    }
+
+    /// Empties the cache if its disk is short of space. Blocks.
+    pub fn release_disk_space(&self) {
+        if let Some(fetcher) = &self.fetcher {
+            fetcher.cache.release_space();
         }
     }
 

@@ -23,6 +23,7 @@ const RANGES_MAX: usize = 100_000;
 pub(super) struct DiskCache {
     path: PathBuf,
     bytes_max: u64,
+    free_bytes_min: u64,
     /// Created by the first write.
     file: OnceLock<File>,
     /// Locked during a write, so that a slow one cannot overwrite a later one.
@@ -44,10 +45,11 @@ struct Contents {
 }
 
 impl DiskCache {
-    pub(super) fn new(path: PathBuf, bytes_max: u64) -> DiskCache {
+    pub(super) fn new(path: PathBuf, bytes_max: u64, free_bytes_min: u64) -> DiskCache {
         DiskCache {
             path,
             bytes_max,
+            free_bytes_min,
             file: OnceLock::new(),
             writer: Mutex::default(),
             contents: Mutex::default(),
@@ -64,7 +66,7 @@ impl DiskCache {
         }
     }
 
-    /// How much it can store now: nothing while writes fail.
+    /// How much it can store now: nothing while writes fail, or the disk is short of space.
     pub(super) fn capacity(&self) -> u64 {
         match self.has_write_failed.load(Ordering::Relaxed) {
             true => 0,
@@ -89,13 +91,17 @@ impl DiskCache {
         let (cached, position) = find()?;
         let mut bytes = vec![0; (cached.end.min(range.end) - range.start) as usize];
         let offset = position % self.bytes_max + (range.start - cached.start);
-        if let Err(error) = self.file.get()?.read_exact_at(&mut bytes, offset) {
+        let read = self.file.get()?.read_exact_at(&mut bytes, offset);
+        // Ranges are evicted before they are overwritten or truncated.
+        if find()? != (cached, position) {
+            return None;
+        }
+        if let Err(error) = read {
             self.forget(object);
             self.warn(&error);
             return None;
         }
-        // A write evicts ranges before it overwrites them.
-        (find()? == (cached, position)).then(|| bytes.into())
+        Some(bytes.into())
     }
 
     /// Stores bytes of which it has none yet. Blocks.
@@ -105,6 +111,10 @@ impl DiskCache {
             return;
         }
         let _writer = self.writer.lock();
+        if !self.has_space_for(length) {
+            self.has_write_failed.store(true, Ordering::Relaxed);
+            return self.clear();
+        }
         let position = self.contents.lock().make_room(length, self.bytes_max);
         let offset = position % self.bytes_max;
         let written = self
@@ -124,6 +134,35 @@ impl DiskCache {
     /// Evicts all ranges of an object.
     pub(super) fn forget(&self, object: u64) {
         self.contents.lock().ranges.remove_object(object);
+    }
+
+    /// Empties the file if the disk is short of space. The log and the history need it more. Blocks.
+    pub(super) fn release_space(&self) {
+        let _writer = self.writer.lock();
+        if !self.has_space_for(0) {
+            self.clear();
+        }
+    }
+
+    fn has_space_for(&self, bytes: u64) -> bool {
+        let free = self.path.parent().and_then(|it| fs::free_bytes(it).ok());
+        free.is_none_or(|free| free >= self.free_bytes_min.saturating_add(bytes))
+    }
+
+    /// The caller has locked `writer`.
+    fn clear(&self) {
+        let Some(file) = self.file.get() else { return };
+        let mut contents = self.contents.lock();
+        // Positions are never used again, so that a running read notices the change.
+        let end = contents.end.next_multiple_of(self.bytes_max);
+        *contents = Contents {
+            end,
+            ..Contents::default()
+        };
+        drop(contents);
+        if let Err(error) = file.set_len(0) {
+            self.warn(&error);
+        }
     }
 
     fn open(&self) -> io::Result<&File> {

@@ -144,6 +144,7 @@ impl Tiers {
         let config = ReaderConfig {
             cache_path: self.folder.path().join("cache"),
             cache_bytes_max,
+            free_bytes_min: 0,
         };
         let local = LocalLines(self.lines[OLDEST_LOCAL.get() as usize - 1..].to_vec());
         TieredHistory::new(
@@ -234,7 +235,7 @@ proptest! {
     fn cache_returns_what_was_stored_and_keeps_to_its_size(lengths in prop::collection::vec(1..1_200_usize, 1..60)) {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("cache");
-        let cache = DiskCache::new(path.clone(), 1_000);
+        let cache = DiskCache::new(path.clone(), 1_000, 0);
         let bytes_of = |object: usize| (0..lengths[object]).map(|at| (at + object) as u8).collect::<Vec<_>>();
         for newest in 0..lengths.len() {
             cache.insert(newest as u64, 50, &bytes_of(newest));
@@ -248,6 +249,15 @@ proptest! {
             prop_assert!(std::fs::metadata(&path).map_or(0, |it| it.len()) <= 1_000);
         }
     }
+}
+
+#[test]
+fn cache_stores_nothing_on_a_disk_that_is_short_of_space() {
+    let folder = tempfile::tempdir().unwrap();
+    let cache = DiskCache::new(folder.path().join("cache"), 1_000, u64::MAX);
+    cache.insert(1, 0, b"bytes");
+    assert_eq!(cache.read(1, &(0..5)), None);
+    assert_eq!((cache.file_bytes(), cache.capacity()), (0, 0));
 }
 
 #[test]

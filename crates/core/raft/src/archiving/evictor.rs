@@ -57,6 +57,11 @@ impl<'a> Evictor<'a> {
     }
 
     async fn step(&mut self) -> Result<Step, ArchiveError> {
+        let archive = Arc::clone(&self.context.machine.tiers.archive);
+        if archive.stats().cache_bytes > 0 {
+            // An error means that the runtime is stopping.
+            let _ = tidings_platform::spawn_blocking(move || archive.release_disk_space()).await;
+        }
         self.context.require_current_version().await?;
         let Some(timeline) = self.context.machine.view.load().timeline else {
             return Ok(Step::Idle);

@@ -574,7 +574,11 @@ impl OpenFiles {
             history,
             snapshots,
             log,
-            archive: archive_reader(config.archive.as_ref(), data_dir.path()),
+            archive: archive_reader(
+                config.archive.as_ref(),
+                data_dir.path(),
+                config.disk.free_reserve,
+            ),
             broker_config: config.broker.clone(),
             runtime,
             space,

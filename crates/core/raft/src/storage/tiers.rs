@@ -19,6 +19,8 @@ use tidings_timeline::{
 
 /// The file in the data directory that caches parts of objects.
 const CACHE_FILE: &str = "archive-cache";
+/// The cache leaves this many times the disk's reserve free, so it is emptied before local segments are removed for space.
+const CACHE_RESERVES: u64 = 3;
 
 /// The tiers of one server's history. Its reader stays valid when a snapshot replaces the files.
 pub(crate) struct Tiers {
@@ -40,10 +42,12 @@ struct CurrentFiles(ArcSwap<HistoryFiles>);
 pub(crate) fn archive_reader(
     config: Option<&ArchiveConfig>,
     data_dir: &Path,
+    reserve_bytes: u64,
 ) -> Arc<ArchiveReader> {
     let cache = ReaderConfig {
         cache_path: data_dir.join(CACHE_FILE),
         cache_bytes_max: config.map_or(0, |config| config.cache_bytes),
+        free_bytes_min: reserve_bytes.saturating_mul(CACHE_RESERVES),
     };
     ArchiveReader::new(config.map(|config| config.bucket.clone()), cache)
 }
