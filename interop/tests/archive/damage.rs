@@ -1,5 +1,8 @@
 //! A reader who needs a missing or damaged object gets an error that names it, never a shorter answer.
 
+use std::fs;
+use std::path::Path;
+
 use anyhow::{Context, Result, ensure};
 use tidings_interop::cluster::wait_for;
 use tidings_interop::{ObjectStorage, StorageProgram};
@@ -9,12 +12,13 @@ use crate::objects::{self, PREFIX};
 use crate::published::Published;
 use crate::servers::{CONFIG, Client, KEEP_NOTHING, Servers};
 
-/// Commands that need every line.
-const COMMANDS: [&str; 4] = [
+/// Commands that need every line. `FOLDER` has the configuration and the head of the chain.
+const COMMANDS: [&str; 5] = [
     "stream --namespace * --from beginning",
     "history --namespace *",
     "count --namespace * --by Payload.Job.Version",
-    "verify --cluster",
+    "verify --against FOLDER/head.json",
+    "archive verify --config FOLDER/agent.toml",
 ];
 
 #[test]
@@ -27,6 +31,12 @@ fn missing_and_damaged_objects_are_named_and_can_be_put_back() -> Result<()> {
     let sealed = (0..5).map(|_| published.add_segment(client));
     let sealed = sealed.collect::<Result<Vec<u64>>>()?;
     servers.await_archive("LocalOldest", sealed[4] + 1)?;
+    let folder = tempfile::tempdir()?;
+    fs::write(folder.path().join("agent.toml"), &config)?;
+    fs::write(
+        folder.path().join("head.json"),
+        client.run("verify --head")?,
+    )?;
 
     let name = objects::segments(&store)?.remove(1);
     let intact = store.get(&name)?;
@@ -44,7 +54,7 @@ fn missing_and_damaged_objects_are_named_and_can_be_put_back() -> Result<()> {
         }
         servers.restart(&config)?;
         let replay = Replay::start(client)?;
-        check_errors(client, &name, sealed[0]).context(kind)?;
+        check_errors(client, &name, sealed[0], folder.path()).context(kind)?;
         published.check_stream(client, sealed[1] + 1)?;
 
         // No cache keeps the damage.
@@ -57,14 +67,15 @@ fn missing_and_damaged_objects_are_named_and_can_be_put_back() -> Result<()> {
 }
 
 /// `last_intact` is the frame before the object.
-fn check_errors(client: Client<'_>, name: &str, last_intact: u64) -> Result<()> {
+fn check_errors(client: Client<'_>, name: &str, last_intact: u64, folder: &Path) -> Result<()> {
     let target = format!("/v1/history?namespace=*&after={last_intact}");
     let response = client.send("GET", &target, "")?;
     let text = response.text();
     ensure!(response.error_code()? == "archive_damaged", "{text:.500}");
     ensure!(response.status == 500 && text.contains(name), "{text}");
     for command in COMMANDS {
-        let output = client.try_run(command).context(command)?;
+        let arguments = command.replace("FOLDER", &folder.to_string_lossy());
+        let output = client.try_run(&arguments).context(command)?;
         let text = String::from_utf8([output.stderr, output.stdout].concat())?;
         let is_named = !output.status.success() && text.contains(name);
         ensure!(is_named, "tidings {command}: {text:.1000}");
