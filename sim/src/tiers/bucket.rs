@@ -149,7 +149,13 @@ impl Bucket for Connection {
     }
 
     fn put(&self, name: &str, bytes: Bytes) -> Result<(), BucketError> {
-        let stored = self.request(Operation::Put, name).put(name, bytes.clone());
+        let objects = self.request(Operation::Put, name);
+        let mut sent = bytes.to_vec();
+        // A damaged read flips the same bit as a damaged write, and must not undo all of it.
+        if *self.storage.next_fault.lock() == Some(Fault::Corrupt) {
+            sent[bytes.len() / 3] ^= 1;
+        }
+        let stored = objects.put(name, sent.into());
         let (trace, is_ok) = (&self.storage.trace, stored.is_ok());
         note!(trace, "{} writes {name}: {is_ok}", self.server);
         if !is_ok {
