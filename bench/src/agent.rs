@@ -203,7 +203,8 @@ pub fn get_text_within(address: SocketAddr, path: &str, limit: Duration) -> Resu
     request_text(address, "GET", path, "", limit)
 }
 
-fn request_text(
+/// Like [`request`], for a request that can take long. Returns the text of the answer.
+pub fn request_text(
     address: SocketAddr,
     method: &str,
     path: &str,
