@@ -8,6 +8,8 @@ mod contract;
 mod credentials;
 #[path = "archive/damage.rs"]
 mod damage;
+#[path = "archive/engines.rs"]
+mod engines;
 #[path = "archive/lost_cluster.rs"]
 mod lost_cluster;
 #[path = "archive/objects.rs"]

@@ -101,6 +101,11 @@ impl Tools {
             python_package(workspace, &python, "interop/chdb", CHDB),
         );
         tools.add(
+            "duckdb",
+            "sudo apt-get install python3 python3-venv",
+            python_package(workspace, &python, "interop/duckdb", DUCKDB),
+        );
+        tools.add(
             "clickhouse",
             "sudo apt-get install clickhouse-server",
             find_clickhouse(workspace),
