@@ -1,13 +1,15 @@
-//! `tidings archive list`.
+//! `tidings archive list` and `get`.
 
 use std::fmt::Write as _;
 use std::process::ExitCode;
 
 use clap::Args;
 use serde_json::{Value, json};
-use tidings_backup::{SnapshotName, TimelineSummary, summarize, timelines};
+use tidings_backup::{SnapshotName, TimelineSummary, only_timeline, summarize, timelines};
 use tidings_event::Index;
+use tidings_timeline::TimelineId;
 
+use crate::agents::archive::selection::parse_timeline;
 use crate::options::archive_location::ArchiveLocation;
 use crate::terminal::local_time;
 use crate::terminal::output::{self, OutputArgs, format_bytes, format_number};
@@ -22,6 +24,27 @@ pub struct ListArgs {
     snapshots: bool,
     #[command(flatten)]
     output: OutputArgs,
+}
+
+#[derive(Args, Debug)]
+pub struct GetArgs {
+    #[command(flatten)]
+    location: ArchiveLocation,
+    /// The timeline; needed if the archive has several
+    #[arg(long, value_name = "ID", value_parser = parse_timeline)]
+    timeline: Option<TimelineId>,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+pub fn get(args: &GetArgs) -> anyhow::Result<ExitCode> {
+    let (_, bucket) = args.location.open()?;
+    let timeline = only_timeline(&*bucket, args.timeline)?;
+    let found = [summarize(&*bucket, timeline)?];
+    output::print_response(&to_json(&found[0]), args.output, |_, _| {
+        format!("{}\n{}", timelines_text(&found), snapshots_text(&found))
+    })?;
+    Ok(ExitCode::SUCCESS)
 }
 
 pub fn run(args: &ListArgs) -> anyhow::Result<ExitCode> {

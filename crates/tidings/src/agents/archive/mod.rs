@@ -23,6 +23,15 @@ Examples:
   tidings archive list --url s3://tidings/production --snapshots"
     )]
     List(list::ListArgs),
+    /// Show one timeline in the archive, with its snapshots
+    #[command(
+        visible_alias = "show",
+        after_help = "\
+Examples:
+  tidings archive get --config /etc/tidings
+  tidings archive get --config /etc/tidings --timeline 01MAT4B30J83YGZ7DWPZW2089H"
+    )]
+    Get(list::GetArgs),
     /// Check that the archive has all that a restore needs, and name missing and damaged objects
     #[command(after_help = "\
 Examples:
@@ -46,6 +55,7 @@ timeline gets a new id.")]
 pub async fn run(verb: ArchiveVerb) -> anyhow::Result<ExitCode> {
     match verb {
         ArchiveVerb::List(args) => list::run(&args),
+        ArchiveVerb::Get(args) => list::get(&args),
         ArchiveVerb::Verify(args) => verify::run(args).await,
         ArchiveVerb::Restore(args) => restore::run(args).await,
     }

@@ -52,7 +52,7 @@ impl Selection {
     }
 }
 
-fn parse_timeline(text: &str) -> Result<TimelineId, &'static str> {
+pub fn parse_timeline(text: &str) -> Result<TimelineId, &'static str> {
     names::timeline_of_folder(text)
         .ok_or("expected 26 characters, as `tidings archive list` prints")
 }

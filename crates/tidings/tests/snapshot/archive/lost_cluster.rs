@@ -71,6 +71,7 @@ fn lost_cluster_continues_with_all_archived_events_and_matching_entries() {
         (&listed["Timeline"], &listed["Last"], &listed["Segments"]),
         (&json!(old_id), &json!(archived), &json!(objects.len()))
     );
+    assert_eq!(&site.json(&["archive", "get"]), listed);
     // An object is enough without its manifest.
     fs::remove_file(manifests.last().unwrap()).unwrap();
 
