@@ -43,7 +43,7 @@ pub struct ArchiveCheck {
 }
 
 /// Checks that the bucket alone has all that a restore of this timeline needs. `progress` receives the size of each
-/// segment that was read.
+/// segment that was read. Without retention, missing oldest segments are a fault too.
 ///
 /// # Errors
 /// If a request fails for another reason than a missing object.
@@ -52,6 +52,7 @@ pub async fn check_timeline(
     timeline: TimelineId,
     secret: Option<&SnapshotSecret>,
     depth: CheckDepth,
+    has_retention: bool,
     progress: impl Fn(u64) + Send + 'static,
 ) -> Result<ArchiveCheck, BackupError> {
     let list = move |bucket: &dyn Bucket| Ok(SnapshotName::list(bucket, timeline)?);
@@ -101,7 +102,7 @@ pub async fn check_timeline(
             Some(expected) => expected,
             None => Expected::without_state(bucket, timeline, depth.read_from())?,
         };
-        check.add_segments(bucket, &expected, &progress)
+        check.add_segments(bucket, &expected, has_retention, &progress)
     })
     .await
 }
@@ -122,7 +123,7 @@ pub fn check_catalog(
         is_exact: true,
         ..Expected::of(timeline, state, CheckDepth::Content.read_from())
     };
-    ArchiveCheck::default().add_segments(bucket, &expected, progress)
+    ArchiveCheck::default().add_segments(bucket, &expected, false, progress)
 }
 
 impl CheckDepth {
@@ -139,12 +140,14 @@ impl ArchiveCheck {
         mut self,
         bucket: &dyn Bucket,
         expected: &Expected,
+        has_retention: bool,
         progress: &dyn Fn(u64),
     ) -> Result<ArchiveCheck, BackupError> {
-        let survey = Survey::run(bucket, expected, &mut |segment, _| {
+        let mut survey = Survey::run(bucket, expected, &mut |segment, _| {
             progress(segment.object_bytes);
             Ok(())
         })?;
+        survey.check_expired(bucket, expected, has_retention);
         self.frames = survey.frames();
         self.segments = survey.segments.len() as u64;
         self.bytes = survey.segments.iter().map(|it| it.object_bytes).sum();

@@ -69,7 +69,8 @@ pub struct RestorePlan {
 }
 
 impl RestorePlan {
-    /// Reads a snapshot and the segments after it. `progress` receives the size of each of them.
+    /// Reads a snapshot and the segments after it. `progress` receives the size of each of them. Without
+    /// retention, missing oldest segments are a fault too.
     ///
     /// # Errors
     /// If the snapshot cannot be used, or a request fails for another reason than a missing object.
@@ -78,6 +79,7 @@ impl RestorePlan {
         timeline: TimelineId,
         choice: SnapshotChoice,
         secret: Option<&SnapshotSecret>,
+        has_retention: bool,
         progress: impl Fn(u64) + Send + 'static,
     ) -> Result<RestorePlan, BackupError> {
         let snapshot = blocking(bucket, move |bucket| choice.find(bucket, timeline)).await?;
@@ -100,7 +102,10 @@ impl RestorePlan {
             expired: None,
             unapplied: Vec::new(),
         };
-        blocking(bucket, move |it| plan.advance(it, timeline, &progress)).await
+        blocking(bucket, move |it| {
+            plan.advance(it, timeline, has_retention, &progress)
+        })
+        .await
     }
 
     /// Brings the state and its catalog to the end of the archive.
@@ -108,6 +113,7 @@ impl RestorePlan {
         mut self,
         bucket: &dyn Bucket,
         timeline: TimelineId,
+        has_retention: bool,
         progress: &dyn Fn(u64),
     ) -> Result<RestorePlan, BackupError> {
         let (machine, unapplied) = (&mut self.state.machine, &mut self.unapplied);
@@ -122,7 +128,7 @@ impl RestorePlan {
                 machine.skip_to(next);
             }
         };
-        let survey = Survey::run(bucket, &expected, &mut |segment, object| {
+        let mut survey = Survey::run(bucket, &expected, &mut |segment, object| {
             skip_to(machine, segment.first);
             progress(segment.object_bytes);
             replay(machine, segment, object).map_err(|what| BackupError::Invalid {
@@ -130,6 +136,7 @@ impl RestorePlan {
                 what,
             })
         })?;
+        survey.check_expired(bucket, &expected, has_retention);
         self.frames = survey.frames();
         if let Some(frames) = self.frames {
             skip_to(machine, frames.last.next());

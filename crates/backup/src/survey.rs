@@ -6,8 +6,8 @@
 //!           expired      fault  newer fault newer
 //! ```
 //!
-//! Retention deletes the oldest segments with their manifests. So a beginning that is missing entirely has expired, and
-//! every other missing frame is a fault.
+//! Retention deletes the oldest segments with their manifests. So a beginning that is missing entirely can have
+//! expired, if the archive has a retention. Every other missing frame is a fault.
 
 use bytes::Bytes;
 use serde::Serialize;
@@ -102,6 +102,28 @@ impl Survey {
             surveyor.add_newer(&inventory)?;
         }
         Ok(surveyor.found)
+    }
+
+    /// Turns the missing oldest frames into a fault, unless retention explains them.
+    pub fn check_expired(&mut self, bucket: &dyn Bucket, expected: &Expected, has_retention: bool) {
+        let is_explained = has_retention && !self.segments.is_empty();
+        let Some(frames) = self.expired.take_if(|_| !is_explained) else {
+            return;
+        };
+        let mut inherited = expected.inherited.iter();
+        let owner = inherited.find(|range| frames.first <= range.last);
+        let timeline = owner.map_or(expected.timeline, |range| range.timeline);
+        let what = match has_retention {
+            true => "all segments are gone",
+            false => {
+                "the oldest segments are gone, and this configuration has no retention for the archive"
+            }
+        };
+        self.faults.push(ObjectFault {
+            object: bucket.address_of(&names::events_folder(timeline)),
+            frames: Some(frames),
+            what: what.to_owned(),
+        });
     }
 
     /// The frames of all segments.

@@ -96,7 +96,15 @@ async fn prepare(args: &RestoreArgs, selected: &Selected) -> anyhow::Result<Rest
     let shared_bar = bar.clone();
     let progress = move |bytes| shared_bar.inc(bytes);
     let (bucket, secret) = (&selected.bucket, selected.secret.as_ref());
-    let plan = RestorePlan::prepare(bucket, selected.timeline, choice, secret, progress).await;
+    let plan = RestorePlan::prepare(
+        bucket,
+        selected.timeline,
+        choice,
+        secret,
+        selected.has_retention(),
+        progress,
+    )
+    .await;
     bar.finish_and_clear();
     match plan {
         Err(error @ (BackupError::Snapshot { .. } | BackupError::MisnamedSnapshot { .. })) => {

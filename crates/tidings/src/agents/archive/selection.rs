@@ -32,6 +32,14 @@ pub struct Selected {
     pub secret: Option<SnapshotSecret>,
 }
 
+impl Selected {
+    /// Whether the configuration lets the leader delete old segments.
+    pub fn has_retention(&self) -> bool {
+        let archive = &self.config.archive;
+        archive.retention_age.is_some() || archive.retention_bytes.is_some()
+    }
+}
+
 impl Selection {
     /// `uses_key` is false if no snapshot is read, so that a lost file with a key does not matter.
     pub fn open(&self, uses_key: bool) -> anyhow::Result<Selected> {

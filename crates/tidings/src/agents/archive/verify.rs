@@ -35,7 +35,15 @@ pub async fn run(args: VerifyArgs) -> anyhow::Result<ExitCode> {
     let shared_bar = bar.clone();
     let (timeline, secret) = (selected.timeline, selected.secret.as_ref());
     let progress = move |bytes| shared_bar.inc(bytes);
-    let check = check_timeline(&selected.bucket, timeline, secret, depth, progress).await;
+    let check = check_timeline(
+        &selected.bucket,
+        timeline,
+        secret,
+        depth,
+        selected.has_retention(),
+        progress,
+    )
+    .await;
     bar.finish_and_clear();
     let check = check?;
     let mut response = json!(check);

@@ -253,6 +253,21 @@ fn restore_names_lost_objects_and_keeps_the_events_after_them() {
     assert_fails(&refused, &[file_name(&objects[3]), "frames 304 to 404"]);
     fs::write(&objects[3], last).unwrap();
 
+    // Only a configured retention explains a missing beginning.
+    let oldest = [&objects[0], &manifests[0]].map(|path| (path, fs::read(path).unwrap()));
+    for (path, _) in &oldest {
+        fs::remove_file(path).unwrap();
+    }
+    let dry_run = ["archive", "restore", "--dry-run"];
+    assert_fails(&site.run(&dry_run), &["frames 1 to 101", "no retention"]);
+    assert_fails(&site.run(&["archive", "verify"]), &["frames 1 to 101"]);
+    site.configure("retention_bytes = 1\n");
+    assert_eq!(site.json(&dry_run)["Expired"]["Last"], 101);
+    site.configure("");
+    for (path, bytes) in oldest {
+        fs::write(path, bytes).unwrap();
+    }
+
     // After the first snapshot, one segment is gone without a trace, and one is damaged.
     fs::remove_file(&objects[1]).unwrap();
     fs::remove_file(&manifests[1]).unwrap();
