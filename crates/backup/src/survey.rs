@@ -9,6 +9,8 @@
 //! Retention deletes the oldest segments with their manifests. So a beginning that is missing entirely can have
 //! expired, if the archive has a retention. Every other missing frame is a fault.
 
+use std::time::SystemTime;
+
 use bytes::Bytes;
 use serde::Serialize;
 use tidings_archive::{ArchivedSegment, Bucket, DigestPrefix, names};
@@ -289,8 +291,9 @@ impl Surveyor<'_> {
             object_bytes: 0,
             first_time,
             last_time,
-            earliest_event: first_time,
-            latest_event: last_time,
+            // Unknown, so no question about the past may skip them by time.
+            earliest_event: Timestamp::MIN,
+            latest_event: Timestamp::from(SystemTime::now()).max(last_time),
             search_index_offset: 0,
             search_index_bytes: 0,
             digest: DigestPrefix([0; 32]),
