@@ -240,7 +240,7 @@ impl Default for DiskLimits {
             log_segment_bytes: 64 * MIB as u64,
             log_compression: LogCompression::default(),
             history_compression: HistoryCompression::default(),
-            plain_history_bytes: 256 * MIB as u64,
+            plain_history_bytes: 2_048 * MIB as u64,
             log_entries_kept: 64,
             log_entries_kept_for_peers: 4096,
             retention_interval: Duration::from_secs(10),
