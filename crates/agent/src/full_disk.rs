@@ -11,7 +11,6 @@ use tidings_raft::{OpenError, ReadOnlyTimeline, stored_node_id};
 use tidings_tls::ServerTls;
 use tracing::warn;
 
-use crate::archive::open_archive;
 use crate::config::Config;
 use crate::credentials::token::TokenText;
 use crate::error::StartError;
@@ -82,8 +81,7 @@ pub(crate) async fn serve_until_space(
     let node_id = stored_node_id(data_dir)
         .map_err(failed)?
         .unwrap_or_default();
-    let mut replica = wiring::replica_config(config, data_dir, node_id);
-    open_archive(config, &mut replica)?;
+    let replica = wiring::replica_config(config, data_dir, node_id);
     let opened = tokio::task::spawn_blocking(|| ReadOnlyTimeline::open(replica)).await;
     let opened = opened.unwrap_or_else(|error| {
         let reason = error.to_string();

@@ -321,8 +321,7 @@ export class Feed {
 
   /** Adds the events of one line of the stream. */
   private receive(line: string): void {
-    const frame = this.parse(line) as Partial<Frame> & { Error?: { Message: string } };
-    if (frame.Error !== undefined) throw new Error(frame.Error.Message);
+    const frame = this.parse(line) as Partial<Frame>;
     if (frame.Index === undefined || frame.Events === undefined) return;
     frame.Events = this.withinTimes(frame.Events);
     if (frame.Index > this.last) {

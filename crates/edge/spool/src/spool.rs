@@ -297,13 +297,9 @@ impl Spool {
     }
 
     /// Appends a line to the file of rejected transactions, durably.
-    pub(crate) async fn append_rejected(
-        &self,
-        line: String,
-        bytes_max: u64,
-    ) -> Result<(), WriterError> {
+    pub(crate) async fn append_rejected(&self, line: String) -> Result<(), WriterError> {
         let (result, written) = oneshot::channel();
-        let append = WriterCommand::AppendRejected(line, bytes_max, result);
+        let append = WriterCommand::AppendRejected(line, result);
         let _ = self.inner.commands.send(append);
         Ok(written.await.map_err(|_| WriterError::Stopped)??)
     }
@@ -397,8 +393,7 @@ mod tests {
         drop(spool);
         let spool = open(&directory);
         assert_eq!(start_at(&spool, 4), started);
-        spool.append_rejected("{}\n".to_owned(), 5).await.unwrap();
-        assert!(spool.append_rejected("{}\n".to_owned(), 5).await.is_err());
+        spool.append_rejected("{}\n".to_owned()).await.unwrap();
         assert!(directory.path().join("refused.ndjson").exists());
         spool.stop().await;
     }

@@ -47,8 +47,7 @@ pub(crate) enum WriterCommand {
     Append(u64, Vec<Bytes>),
     Flush,
     WriteSender(Sender, oneshot::Sender<io::Result<()>>),
-    /// A line, and the size limit of its file.
-    AppendRejected(String, u64, oneshot::Sender<io::Result<()>>),
+    AppendRejected(String, oneshot::Sender<io::Result<()>>),
     Stop,
 }
 
@@ -144,8 +143,8 @@ impl Writer {
                 }
                 let _ = result.send(written);
             }
-            WriterCommand::AppendRejected(line, bytes_max, result) => {
-                let _ = result.send(self.directory.append_rejected(&line, bytes_max));
+            WriterCommand::AppendRejected(line, result) => {
+                let _ = result.send(self.directory.append_rejected(&line));
             }
             WriterCommand::Stop => {
                 self.is_flush_requested = true;

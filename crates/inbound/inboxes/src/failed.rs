@@ -21,11 +21,11 @@ pub(crate) const FAILED_PREFIX: &str = "inbox-failed/";
 pub(crate) const PART_PREFIX: &str = "inbox-part/";
 
 /// Failed deliveries of one inbox.
-pub(crate) const FAILED_MAX: usize = 10_000;
+const FAILED_MAX: usize = 10_000;
 /// Their size. Every server has them in memory.
-pub(crate) const FAILED_BYTES_MAX: usize = 128 << 20;
+const FAILED_BYTES_MAX: usize = 128 << 20;
 /// Failed deliveries of all inboxes. They use about a fifth of the limit of records.
-pub(crate) const FAILED_IN_ALL_MAX: usize = 100_000;
+const FAILED_IN_ALL_MAX: usize = 100_000;
 /// Size at which a group of commands ends.
 const GROUP_BYTES: usize = 1 << 20;
 

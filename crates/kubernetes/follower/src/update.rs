@@ -22,8 +22,6 @@ pub(crate) enum Update {
         problems: Vec<String>,
     },
     Watch(Watch, WatchUpdate),
-    /// Consecutive lines of a watch.
-    Lines(Watch, Vec<WatchUpdate>),
 }
 
 pub(crate) enum WatchUpdate {

@@ -105,8 +105,7 @@ impl Explainer<'_> {
         let keys = keys.iter().map(|key| Condition::Key((*key).to_owned()));
         let walk = self.past.walk(question, self.limit);
         scan_events(
-            walk.narrowed(Condition::Any(keys.collect()))
-                .with_relations(),
+            walk.narrowed(Condition::Any(keys.collect())),
             question,
             each,
         )

@@ -1,6 +1,5 @@
 //! Loads the sections of one part.
 
-use std::cell::OnceCell;
 use std::fs::File;
 use std::ops::Range;
 use std::sync::Arc;
@@ -10,13 +9,12 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use tidings_error_chain::error_chain;
 use tidings_event::Rules;
-use tidings_timeline::{ArchivedSegment, HistoryError, HistoryReader};
 use tracing::warn;
 
-use super::cache::{Key, SectionCache};
+use super::cache::SectionCache;
 use super::column::{Column, FrameColumn};
-use super::file::{FileError, read_extent, read_range};
-use super::part::{Part, Section, Storage, Unusable};
+use super::file::{FileError, read_extent};
+use super::part::{Part, Section, Storage, Unusable, version_of};
 use super::shapes::Shapes;
 
 /// How many times larger decoded lists of short texts are than their sections.
@@ -26,16 +24,9 @@ const DECODED_FACTOR: u64 = 5;
 pub(crate) struct PartReader<'a> {
     pub(super) part: Arc<Part>,
     pub(super) cache: &'a SectionCache,
-    pub(super) history: &'a dyn HistoryReader,
-    pub(super) archive_failure: OnceCell<HistoryError>,
 }
 
 impl PartReader<'_> {
-    /// Why the archive has not returned a section. Reading the frames instead would fail too, or download all of them.
-    pub(crate) fn archive_failure(&self) -> Option<&HistoryError> {
-        self.archive_failure.get()
-    }
-
     /// Whether readers can skip `make_readable` for the part's lines.
     pub(crate) fn is_readable(&self) -> bool {
         self.part.header.is_readable
@@ -48,14 +39,14 @@ impl PartReader<'_> {
     }
 
     /// Whether its severities, nodes and sentences are those that these rules give.
-    pub(super) fn has_rules(&self, rules: &Rules) -> Result<bool, Unusable> {
+    pub(crate) fn has_rules(&self, rules: &Rules) -> Result<bool, Unusable> {
         let agreeing = &self.part.agreeing_rules;
-        if agreeing.load(Ordering::Relaxed) == rules.version() {
+        if agreeing.load(Ordering::Relaxed) == version_of(rules) {
             return Ok(true);
         }
         let agree = self.shapes()?.shapes.iter().all(|it| it.has_rules(rules));
         if agree {
-            agreeing.store(rules.version(), Ordering::Relaxed);
+            agreeing.store(version_of(rules), Ordering::Relaxed);
         }
         Ok(agree)
     }
@@ -99,7 +90,7 @@ impl PartReader<'_> {
         if matches!(self.part.storage, Storage::Memory(_)) {
             return self.load(section);
         }
-        let key = Key::Section(self.part.id, section.slot());
+        let key = (self.part.id, section);
         if let Some(bytes) = self.cache.get::<Bytes>(key) {
             return Ok(Bytes::clone(&bytes));
         }
@@ -116,7 +107,7 @@ impl PartReader<'_> {
     where
         T: DeserializeOwned + Send + Sync + 'static,
     {
-        let key = Key::Section(self.part.id, section.slot());
+        let key = (self.part.id, section);
         if let Some(value) = self.cache.get(key) {
             return Ok(value);
         }
@@ -129,27 +120,14 @@ impl PartReader<'_> {
     }
 
     fn load(&self, section: Section) -> Result<Bytes, Unusable> {
-        let stored = match &self.part.storage {
-            Storage::Memory(sections) => return sections.get(section).cloned().ok_or(Unusable),
-            _ if self.part.is_damaged() || self.archive_failure().is_some() => {
-                return Err(Unusable);
+        match &self.part.storage {
+            Storage::Memory(sections) => sections[section as usize].clone().ok_or(Unusable),
+            Storage::File(..) if self.part.is_damaged() => Err(Unusable),
+            Storage::File(path, extents) => {
+                let extent = extents[section as usize].ok_or(Unusable)?;
+                let file = File::open(&**path).map_err(FileError::from);
+                (file.and_then(|file| read_extent(&file, extent))).map_err(|it| self.damaged(&it))
             }
-            Storage::File(path, extents) => read_extent(
-                &|range| read_range(&File::open(&**path)?, range),
-                *extents.get(section).ok_or(Unusable)?,
-            ),
-            Storage::Archive(segment, extents) => read_extent(
-                &|range| Ok(self.history.read_search_index(segment, range)?),
-                *extents.get(section).ok_or(Unusable)?,
-            ),
-        };
-        match stored.and_then(|stored| self.part.header.layout.decode(stored)) {
-            Ok(bytes) => Ok(bytes),
-            Err(FileError::Archive(error)) => {
-                self.archive_failure.get_or_init(|| error);
-                Err(Unusable)
-            }
-            Err(error) => Err(self.damaged(&error)),
         }
     }
 
@@ -158,20 +136,10 @@ impl PartReader<'_> {
         // Retention removes files while questions use them.
         let is_removed =
             matches!(error, FileError::Io(it) if it.kind() == std::io::ErrorKind::NotFound);
-        match &self.part.storage {
-            _ if was_known || is_removed => {}
-            Storage::Memory(_) => {}
-            Storage::File(path, _) => {
-                let (path, error) = (path.display(), error_chain(error));
-                warn!(%path, %error, "an index of the history is damaged; questions are slower until it is built again");
-            }
-            Storage::Archive(segment, _) => warn_of_archived_index(segment, error),
+        if let (Storage::File(path, _), false) = (&self.part.storage, was_known || is_removed) {
+            let (path, error) = (path.display(), error_chain(error));
+            warn!(%path, %error, "an index of the history is damaged; questions are slower until it is built again");
         }
         Unusable
     }
-}
-
-pub(super) fn warn_of_archived_index(segment: &ArchivedSegment, error: &FileError) {
-    let (first, error) = (segment.frames.start, error_chain(error));
-    warn!(%first, %error, "the index of an archived segment is unusable, so questions download the segment; run `tidings archive verify`");
 }

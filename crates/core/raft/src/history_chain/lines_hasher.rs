@@ -1,5 +1,5 @@
 use data_encoding::HEXLOWER;
-use ring::digest::{Context, SHA256};
+use sha2::{Digest as _, Sha256};
 use tidings_event::{DigestFilter, Index};
 use tidings_timeline::{HistoryError, HistoryReader};
 
@@ -7,8 +7,7 @@ use tidings_timeline::{HistoryError, HistoryReader};
 pub struct LinesHasher {
     next: u64,
     last: u64,
-    /// On processors without SHA instructions, `ring` is twice as fast as `sha2`.
-    hash: Context,
+    hash: Sha256,
 }
 
 impl LinesHasher {
@@ -18,7 +17,7 @@ impl LinesHasher {
         LinesHasher {
             next: first.get(),
             last: last.get(),
-            hash: Context::new(&SHA256),
+            hash: Sha256::new(),
         }
     }
 
@@ -44,6 +43,6 @@ impl LinesHasher {
             self.next = if is_end { u64::MAX } else { read.next.get() };
         }
         let is_complete = self.next > self.last;
-        Ok(is_complete.then(|| HEXLOWER.encode(self.hash.clone().finish().as_ref())))
+        Ok(is_complete.then(|| HEXLOWER.encode(&self.hash.finalize_reset())))
     }
 }

@@ -17,7 +17,6 @@ use openraft::{
     type_config::alias::{SnapshotMetaOf, SnapshotOf},
 };
 use parking_lot::Mutex;
-use tidings_archive::ArchiveReader;
 use tidings_event::{Index, Timestamp};
 use tidings_store::{
     History, HistoryConfig, IncomingError, IncomingSnapshot, PendingSeal, PinnedHistory,
@@ -33,9 +32,7 @@ use tokio::{
     time::Instant,
 };
 
-use super::{
-    log::Log, partial_snapshot::PartialSnapshot, save_schedule::SaveSchedule, tiers::Tiers,
-};
+use super::{log::Log, partial_snapshot::PartialSnapshot, save_schedule::SaveSchedule};
 use crate::{
     data_dir::{rebuild, space::DiskSpace},
     engine::{
@@ -82,7 +79,6 @@ pub(crate) struct MachineShared {
     runtime: Handle,
     /// Locked briefly for one operation, never across an await.
     pub history: Mutex<History>,
-    pub tiers: Tiers,
     pub snapshots: SnapshotStore,
     last_snapshot: Mutex<Option<SavedSnapshot>>,
     pub log: Log,
@@ -153,7 +149,6 @@ pub(crate) struct MachineFiles {
     pub data_dir: PathBuf,
     pub history_dir: PathBuf,
     pub history: History,
-    pub archive: Arc<ArchiveReader>,
     pub snapshots: SnapshotStore,
     pub log: Log,
     pub broker_config: BrokerConfig,
@@ -169,7 +164,6 @@ impl MachineShared {
             data_dir,
             history_dir,
             history,
-            archive,
             snapshots,
             log,
             broker_config,
@@ -177,8 +171,7 @@ impl MachineShared {
             space,
             fault,
         } = files;
-        let tiers = Tiers::new(history.reader(), &view, archive);
-        let broker = Broker::new(tiers.reader.clone(), view.index, broker_config.clone());
+        let broker = Broker::new(history.reader(), view.index, broker_config.clone());
         runtime.spawn(broker.clone().run_wakeups(tokio::time::sleep));
         MachineShared {
             applied: watch::Sender::new(view.index),
@@ -187,7 +180,6 @@ impl MachineShared {
             broker_config,
             runtime,
             history: Mutex::new(history),
-            tiers,
             snapshots,
             last_snapshot: Mutex::new(snapshot),
             log,
@@ -255,39 +247,11 @@ impl MachineShared {
         saved.as_ref().map_or(0, |saved| saved.state.bytes())
     }
 
-    /// Checks that the local history has all retained frames that the archive does not have.
-    pub fn check_oldest(&self) -> Result<(), StoreError> {
-        let (oldest, archived_end) = (self.view.load().oldest, self.tiers.catalog().next_frame());
-        let mut history = self.history.lock();
-        history.check_oldest_with_archive(oldest, archived_end)
-    }
-
-    /// Removes the local segments before `frame`, which the archive has, and returns their number. Blocks. Does nothing
-    /// unless the replica `is_running` once the files are locked.
-    pub fn evict_before(
-        &self,
-        frame: Index,
-        is_running: impl FnOnce() -> bool,
-    ) -> Result<usize, StoreError> {
-        // While a snapshot is installed, the names of the old history's files belong to the new one.
-        let _installing = self.snapshot_lock.lock();
-        let mut history = self.history.lock();
-        if !is_running() {
-            return Ok(0);
-        }
-        let before = history.segments().len();
-        history.retain_from(frame)?;
-        Ok(before - history.segments().len())
-    }
-
     /// Replaces the broker by one that continues after `newest`. This ends all subscriptions; subscribers
     /// reconnect and learn which frames they missed.
     fn replace_broker(&self, newest: Index) {
-        let broker = Broker::new(
-            self.tiers.reader.clone(),
-            newest,
-            self.broker_config.clone(),
-        );
+        let reader = self.history.lock().reader();
+        let broker = Broker::new(reader, newest, self.broker_config.clone());
         self.runtime
             .spawn(broker.clone().run_wakeups(tokio::time::sleep));
         self.broker.swap(broker).close();
@@ -610,9 +574,7 @@ impl Machine {
         shared
             .newest_time
             .fetch_max(batch.time.as_unix_micros(), Ordering::Relaxed);
-        let view = self.timeline.view();
-        shared.tiers.update(&view);
-        shared.view.store(view);
+        shared.view.store(self.timeline.view());
         Ok(outcomes)
     }
 
@@ -757,10 +719,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
         self.timeline = timeline;
         self.applied = head.last;
         self.members = head.members;
-        let (view, files) = (self.timeline.view(), self.shared.history.lock().reader());
-        self.shared.tiers.replace(&view, files);
         self.shared.replace_broker(head.frame);
-        self.shared.view.store(view);
+        self.shared.view.store(self.timeline.view());
         self.publish_applied();
         Ok(())
     }

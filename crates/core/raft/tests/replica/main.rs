@@ -3,7 +3,6 @@
 // Clippy permits `unwrap` only in test functions, but these modules share helper functions.
 #![allow(clippy::unwrap_used)]
 
-mod archive;
 mod compression;
 mod crash;
 mod limits;

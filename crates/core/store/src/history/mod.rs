@@ -10,19 +10,14 @@
 //! ```
 //! Segments are contiguous; each is named by the index of its first frame. The timeline's state
 //! machine decides when to seal and what to retain, identically on all servers, so sealed segments
-//! are equal everywhere. Each server decides on its own when to replace the two files of a sealed
-//! segment by a compressed one ([`SegmentCompression`]). None of this interrupts readers ([`HistoryFiles`]).
+//! are equal everywhere. None of this interrupts readers ([`HistoryFiles`]).
 
-pub(crate) mod buffers;
-pub(crate) mod compression;
-pub(crate) mod digest;
-mod export;
+mod buffers;
 mod growing;
 pub(crate) mod index_file;
 pub(crate) mod oldest;
-mod pin;
+pub(crate) mod pin;
 mod read_back;
-mod read_compressed;
 mod read_listed;
 mod reader;
 pub(crate) mod recovery;
@@ -40,19 +35,15 @@ use tidings_platform::fs::{self, File, FileExt as _};
 use tidings_timeline::FrameBatch;
 use tracing::{info, warn};
 
-pub use self::compression::SegmentCompression;
-use self::compression::{remove_compressed_file, remove_plain_files, write_plain_files};
-pub use self::digest::SegmentDigest;
-pub use self::export::SegmentExport;
 use self::growing::GrowingSegment;
 use self::index_file::{Footer, IndexEntry, index_bytes};
-pub use self::pin::PinnedHistory;
 use self::pin::Pins;
+pub use self::pin::{PinnedHistory, SegmentDigest};
+pub use self::reader::HistoryFiles;
 pub(crate) use self::reader::{ActiveSegment, SealedSegment, SegmentTable};
-pub use self::reader::{HistoryFiles, ReadBytes};
 use self::segments::{
-    check_follows, count_durable, create_segment, find_segments, history_too_short, is_sealed,
-    open_active, open_sealed,
+    check_follows, count_durable, create_segment, find_segments, has_valid_footer,
+    history_too_short, open_active, open_sealed,
 };
 use crate::disk;
 use crate::error::StoreError;
@@ -127,10 +118,6 @@ pub struct SegmentInfo {
     pub last: Index,
     /// Size of its lines.
     pub bytes: u64,
-    /// Size of the file with its lines: `bytes`, unless it is compressed.
-    pub disk_bytes: u64,
-    /// Whether it is compressed.
-    pub compressed: bool,
     /// When its first frame was made: the time of the batch. After a restart, for a segment that
     /// was not sealed yet, the time in the frame itself.
     pub first_time: Timestamp,
@@ -195,13 +182,7 @@ impl History {
         let newest = found.len().saturating_sub(1);
         for (position, pair) in found.iter().enumerate() {
             check_follows(pair, sealed.last(), dir)?;
-            if position == newest && (!leftover_segments.is_empty() || !is_sealed(pair)) {
-                if pair.compressed.is_some() {
-                    let next = open_sealed(pair, VerifyOnStart::All)?.next();
-                    if next <= durable_to.get() {
-                        return Err(history_too_short(dir, next - 1, durable_to));
-                    }
-                }
+            if position == newest && (!leftover_segments.is_empty() || !has_valid_footer(pair)) {
                 active = Some(pair);
             } else {
                 sealed.push(open_sealed(pair, config.verify)?);
@@ -215,25 +196,12 @@ impl History {
             None => sealed.last().map_or(1, SealedSegment::next),
         };
         let mut opened = match active {
-            Some(pair) => {
-                if pair.compressed.is_some() {
-                    write_plain_files(dir, pair.first)?;
-                    remove_compressed_file(dir, pair.first)?;
-                }
-                open_active(pair, durable_to, dir)?
-            }
+            Some(pair) => open_active(pair, durable_to, dir)?,
             None if durable_to.get() >= first => {
                 return Err(history_too_short(dir, first - 1, durable_to));
             }
             None => create_segment(dir, first)?,
         };
-        for pair in found
-            .iter()
-            .take(sealed.len())
-            .filter(|it| it.has_both_forms)
-        {
-            remove_plain_files(dir, pair.first)?;
-        }
         // A crash may have left only the index of the active segment. Its lines were created again
         // under the same name, so the index is in use.
         let of_active = dir.join(DiskName::HistoryIndex(first).file_name());
@@ -390,7 +358,7 @@ impl History {
             (
                 table.active.first_time,
                 table.active.last_time,
-                digest::index_crc(self.first, &table.active.entries),
+                pin::index_crc(self.first, &table.active.entries),
             )
         });
         let footer = Footer {
@@ -421,7 +389,6 @@ impl History {
             first: self.first,
             count,
             bytes: self.bytes,
-            compressed_bytes: None,
             first_time,
             last_time,
         };
@@ -464,39 +431,23 @@ impl History {
     /// [`StoreError::Missing`] when the history begins later. [`StoreError::Io`] when the remains
     /// of removed segments cannot be deleted.
     pub fn check_oldest(&mut self, oldest: Index) -> Result<(), StoreError> {
-        self.check_oldest_with_archive(oldest, oldest)
-    }
-
-    /// As [`History::check_oldest`], but the frames before `archived_end` may be missing, because the archive has them.
-    ///
-    /// # Errors
-    ///
-    /// As [`History::check_oldest`].
-    pub fn check_oldest_with_archive(
-        &mut self,
-        oldest: Index,
-        archived_end: Index,
-    ) -> Result<(), StoreError> {
         let first = self.files.with_table(SegmentTable::oldest);
-        let required = oldest.max(archived_end).get();
-        if self.oldest_verified || first <= required {
+        if self.oldest_verified || first <= oldest.get() {
             self.remove_orphan_indexes()?;
             // Finish a removal that a crash interrupted.
             return self.retain_from(oldest);
         }
-        Err(oldest::missing_first_segment(&self.dir, required, first))
+        Err(oldest::missing_first_segment(
+            &self.dir,
+            oldest.get(),
+            first,
+        ))
     }
 
     /// Pins all segments up to `to`: their files exist until the returned value is dropped, even if
     /// retention removes the segments.
     #[must_use]
     pub fn pin(&self, to: Index) -> PinnedHistory {
-        self.pin_from(Index::ZERO, to)
-    }
-
-    /// As [`History::pin`], without the sealed segments that end before `from`.
-    #[must_use]
-    pub fn pin_from(&self, from: Index, to: Index) -> PinnedHistory {
         let pin = self.pins.take();
         PinnedHistory::new(
             &self.dir,
@@ -504,7 +455,7 @@ impl History {
             &self.pending,
             &self.segment,
             pin,
-            from..=to,
+            to,
         )
     }
 
@@ -515,7 +466,6 @@ impl History {
     ///
     /// [`StoreError::Io`].
     pub fn abandon(&self) -> Result<(), StoreError> {
-        self.files.stop_compressions();
         self.pins.abandon();
         for pending in &self.pending {
             pending.complete()?;
@@ -529,18 +479,17 @@ impl History {
     ///
     /// [`StoreError::Io`]; even then, readers no longer see the frames.
     pub fn retain_from(&mut self, oldest: Index) -> Result<(), StoreError> {
-        let is_removed = |segment: &SealedSegment| segment.next() <= oldest.get();
-        if !(self.files).with_table(|table| table.sealed.front().is_some_and(is_removed)) {
-            return Ok(());
-        }
-        // Wait for a compression that is replacing files. Later ones find that their segment is gone.
-        let generation = self.files.generation();
         let removed_segments = self.files.change_table(|table| {
-            let count = table.sealed.partition_point(is_removed);
+            let count = table
+                .sealed
+                .iter()
+                .take_while(|s| s.next() <= oldest.get())
+                .count();
             table.sealed.drain(..count).collect::<Vec<_>>()
         });
-        drop(generation);
-        oldest::write(&self.dir, self.files.with_table(SegmentTable::oldest))?;
+        if !removed_segments.is_empty() {
+            oldest::write(&self.dir, self.files.with_table(SegmentTable::oldest))?;
+        }
         for segment in &removed_segments {
             if self.pins.defer_removal(segment.first) {
                 // It is pinned: dropping the last pin deletes the files.
@@ -576,11 +525,7 @@ impl History {
         if keep_to == self.next {
             return Ok(());
         }
-        // Sealed segments may become active again below, so no compression may replace their files, and no seal may be
-        // pending.
-        let files = Arc::clone(&self.files);
-        let mut generation = files.generation();
-        *generation = generation.map(|number| number + 1);
+        // Sealed segments may become active again below, so no seal may be pending.
         for pending in std::mem::take(&mut self.pending) {
             pending.complete()?;
         }
@@ -599,14 +544,6 @@ impl History {
             let Some(before) = before else {
                 return self.replace_only_segment(newest, keep_to);
             };
-            // Only a plain segment can become active, or be renamed as the only remaining one.
-            let is_only = self.files.with_table(|table| table.sealed.len() == 1);
-            let stays = before.first < keep_to || is_only;
-            if before.compressed_bytes.is_some() && stays && before.next() != keep_to {
-                write_plain_files(&self.dir, before.first)?;
-                self.files.set_compressed_bytes(before.first, None);
-                remove_compressed_file(&self.dir, before.first)?;
-            }
             self.remove_segment(newest)?;
             if before.next() == keep_to {
                 return self.begin_segment(keep_to);
@@ -630,12 +567,10 @@ impl History {
                     first: Index(segment.first),
                     last: Index(segment.next() - 1),
                     bytes: segment.bytes,
-                    disk_bytes: segment.compressed_bytes.unwrap_or(segment.bytes),
-                    compressed: segment.compressed_bytes.is_some(),
                     first_time: segment.first_time,
                     last_time: segment.last_time,
                     sealed: true,
-                    path: self.files.path(segment.file()),
+                    path: self.files.path(DiskName::HistoryLines(segment.first)),
                 })
                 .collect();
             let active = &table.active;
@@ -643,8 +578,6 @@ impl History {
                 first: Index(active.first),
                 last: Index(active.next() - 1),
                 bytes: active.bytes,
-                disk_bytes: active.bytes,
-                compressed: false,
                 first_time: active.first_time,
                 last_time: active.last_time,
                 sealed: false,
@@ -760,7 +693,6 @@ impl History {
 
 impl Drop for History {
     fn drop(&mut self) {
-        self.files.stop_compressions();
         if let Err(error) = self.segment.write() {
             // Not fatal: the next start applies these frames again from the raft log.
             warn!(%error, "cannot write the newest frames of the history");
@@ -773,7 +705,6 @@ impl Drop for History {
 /// before the index is removed.
 fn remove_segment_files(dir: &Path, first: u64) -> Result<(), StoreError> {
     disk::remove_file(&dir.join(DiskName::HistoryLines(first).file_name()))?;
-    disk::remove_file(&dir.join(DiskName::HistoryCompressed(first).file_name()))?;
     disk::sync_dir(dir)?;
     disk::remove_file(&dir.join(DiskName::HistoryIndex(first).file_name()))
 }

@@ -187,13 +187,7 @@ pub(crate) fn check_lines(
     Ok(())
 }
 
-/// Checks one line against its entry. An error describes what is wrong.
-pub(crate) fn check_line(
-    line: &[u8],
-    entry: &IndexEntry,
-    index: u64,
-    parse: bool,
-) -> Result<(), String> {
+fn check_line(line: &[u8], entry: &IndexEntry, index: u64, parse: bool) -> Result<(), String> {
     if crc32fast::hash(line) != entry.crc {
         return Err("the checksum does not match".to_owned());
     }

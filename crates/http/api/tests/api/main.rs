@@ -4,7 +4,6 @@
 #![allow(clippy::unwrap_used)]
 
 mod access;
-mod archived_frames;
 mod catalog;
 mod counters;
 mod described_api;
@@ -16,7 +15,6 @@ mod gluster_stream;
 mod gzip;
 mod history;
 mod history_chain;
-mod inboxes;
 mod issuers;
 mod layers;
 mod limits;

@@ -18,7 +18,6 @@ pub(crate) mod explain;
 mod facets;
 mod page;
 mod parameters;
-mod question_reader;
 mod questions;
 mod rates;
 mod searched;
