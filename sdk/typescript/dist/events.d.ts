@@ -43,6 +43,13 @@ export interface Summary {
     Subject: string;
     /** The node that the event is about, or `""`. */
     Node: string;
+    /** Present for a change, such as a new version of a job, and absent for a routine update of a status. */
+    Change?: boolean;
+    /** What a program has printed, such as the last lines of a failed task. `Name` is the field of the payload. */
+    Output?: {
+        Name: string;
+        Text: string;
+    }[];
 }
 /** An event that certainly has a summary if the option `summaries` is `true`. */
 export type Summarized<Event, Summaries> = [Summaries] extends [true] ? Event & {
