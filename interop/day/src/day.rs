@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Error, Result, ensure};
 use jiff::Timestamp;
@@ -26,6 +26,8 @@ pub struct Day {
     pub duration_min: Duration,
     /// Time of the first event, in seconds since 1970. The last one is an hour before the run began.
     pub start: u32,
+    /// When the cluster was ready.
+    pub began: Instant,
     published: AtomicU64,
     has_ended: AtomicBool,
     first_failure: Mutex<Option<Error>>,
@@ -44,6 +46,7 @@ impl Day {
             events,
             duration_min,
             start: now() - DAY_SECONDS - 3_600,
+            began: Instant::now(),
             published: AtomicU64::new(0),
             has_ended: AtomicBool::new(false),
             first_failure: Mutex::default(),

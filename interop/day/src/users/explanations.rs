@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
+use jiff::Timestamp;
 use serde_json::Value;
 use tidings_generator::{Detail, Fact, JOBS, Random, Topic, job_name, rfc3339};
 
@@ -24,6 +25,12 @@ fn get(visit: &Visit<'_>, target: &str) -> Result<Value> {
 
 fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// The time of a change, in seconds since 1970.
+fn time_of(change: &Value) -> Option<i64> {
+    let time: Timestamp = change["Event"]["Time"].as_str()?.parse().ok()?;
+    Some(time.as_second())
 }
 
 fn is_failure(fact: &Fact) -> bool {
@@ -166,8 +173,11 @@ pub fn changes(visit: &Visit<'_>, mut random: Random) -> Result<usize> {
     let target = format!("/v1/history/changes?index={index}&window={WINDOW_SECONDS}s&limit=200");
     let answer = get(visit, &target)?;
     let changes = list(&answer["Changes"]);
+    // In a long run, a busy job has more changes than the limit. The list is then complete only after its last second.
+    let last = changes.last().filter(|it| it["Relation"] == "object");
+    let cut = last.filter(|_| answer["Omitted"] != 0).and_then(time_of);
     let of_job = changes.iter().take_while(|it| it["Relation"] == "object");
-    let of_job = of_job.filter(|it| it["Event"]["Topic"] == "Job");
+    let of_job = of_job.filter(|it| it["Event"]["Topic"] == "Job" && time_of(it) > cut);
     let mut received: Vec<u64> = of_job
         .filter_map(|it| it["Event"]["Index"].as_u64())
         .collect();
@@ -178,6 +188,7 @@ pub fn changes(visit: &Visit<'_>, mut random: Random) -> Result<usize> {
     let expected = model.events(1..=newest).filter(|(at, fact)| {
         (fact.topic, fact.publisher, fact.job) == (Topic::Job, failure.publisher, failure.job)
             && fact.time + WINDOW_SECONDS >= failure.time
+            && Some(i64::from(fact.time)) > cut
             && (fact.time, *at) <= (failure.time, index)
     });
     let expected: Vec<u64> = expected.map(|(index, _)| index).collect();
@@ -189,8 +200,10 @@ pub fn changes(visit: &Visit<'_>, mut random: Random) -> Result<usize> {
         let at = change["Event"]["Index"]
             .as_u64()
             .context("a change has no index")?;
+        // A frame can have an event of a node, which the caller may read, next to one of a brick.
         let is_visible = model
             .events(at..=at)
+            .filter(|(_, fact)| change["Event"]["Topic"] == fact.topic.name())
             .all(|(_, fact)| visit.caller.may_read(fact));
         ensure!(is_visible, "{target} returned a hidden event: {change}");
     }

@@ -113,7 +113,8 @@ pub fn in_the_past(visit: &Visit<'_>, mut random: Random) -> Result<usize> {
     };
     let newest = visit.newest_everywhere()?;
     let index = visit.past_index(&mut random).min(newest).max(1);
-    let moment = if random.percent(80) {
+    // At the start of the day, the timeline may not have existed a second ago.
+    let moment = if random.percent(80) || visit.day.began.elapsed().as_secs() < 2 {
         index.to_string()
     } else {
         "1s".to_owned()

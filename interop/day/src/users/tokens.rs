@@ -65,14 +65,14 @@ pub fn revoke(visit: &Visit<'_>, _: Random) -> Result<usize> {
         );
     }
     wait_for("a revoked token to be rejected", || {
-        ensure!(
-            is_in_time(),
-            "a revoked token works after {:?}",
-            revoked.elapsed()
-        );
+        let (must_be_rejected, elapsed) = (!is_in_time(), revoked.elapsed());
         let status = cluster
             .send(agent, &token.secret, "GET", "/v1/tokens/self", b"")?
             .status;
+        ensure!(
+            status == 403 || !must_be_rejected,
+            "a revoked token works after {elapsed:?}"
+        );
         Ok((status == 403).then_some(()))
     })?;
     Ok(count)
