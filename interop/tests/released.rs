@@ -86,11 +86,16 @@ struct Access {
 /// The fields of a webhook that describe its progress, not its configuration.
 const WEBHOOK_PROGRESS: [&str; 5] = ["Failing", "Index", "Lag", "Rate", "State"];
 
+/// With the default, the frames of the fixtures would expire after a week.
+const KEEP_OLD_DATA: &str = "[retention]\nage = \"36500d\"\n";
+
 /// Starts an agent on `data` in this folder. It cannot reach the ports that the old webhooks name.
 fn start(folder: &Path, expected: &Contents) -> Result<Agent> {
     let segment_bytes = &expected.settings["segment_bytes"];
     Agent::start_with(AgentOptions {
-        config: format!("[store]\nsegment_bytes = \"{segment_bytes}B\"\n[delivery]\nallow = []\n"),
+        config: format!(
+            "[store]\nsegment_bytes = \"{segment_bytes}B\"\n[delivery]\nallow = []\n{KEEP_OLD_DATA}"
+        ),
         data_dir: Some(folder.join("data")),
         token: Some(TOKEN.to_owned()),
         ..AgentOptions::default()
@@ -107,7 +112,9 @@ fn check_data_dir(release: Release, archive: &str) -> Result<()> {
 
     let status = agent.get_json("/v1/status")?;
     assert_eq!(status["Timeline"]["Id"], expected.timeline.as_str());
-    assert_eq!(status["Settings"], expected.settings);
+    let mut settings = expected.settings.clone();
+    settings["retention"]["age_s"] = json!(36_500 * 86_400_u64);
+    assert_eq!(status["Settings"], settings);
 
     check_indexes(&agent, &folder.path().join("data"), &expected)?;
     check_contents(&agent, expected)
@@ -194,7 +201,7 @@ fn check_contents(agent: &Agent, expected: Contents) -> Result<()> {
         .map_or(Ok(()), |access| check_access(agent, &access))
 }
 
-/// The team's token has its rights and no others, and the ID of its event is still known.
+/// The team's token has its rights and no others, and the ID of its event counts until it expires.
 fn check_access(agent: &Agent, access: &Access) -> Result<()> {
     let policies = agent.get_json("/v1/policies")?;
     assert_eq!(
@@ -218,10 +225,18 @@ fn check_access(agent: &Agent, access: &Access) -> Result<()> {
         )
     };
     let repeated = publish("team-a")?.json()?;
-    assert_eq!(
-        (&repeated["Index"], &repeated["Duplicate"]),
-        (&json!(718), &json!(true))
-    );
+    let page = agent.get_json("/v1/history?after=717&limit=1&namespace=*")?;
+    let time = page["Frames"][0]["Events"][0]["Time"].as_str();
+    let time: jiff::Timestamp = time.context("no event at index 718")?.parse()?;
+    // The stored `timeline.dedupe_age` applies before the agent can change it.
+    if jiff::Timestamp::now().as_second() - time.as_second() < 86_400 {
+        assert_eq!(
+            (&repeated["Index"], &repeated["Duplicate"]),
+            (&json!(718), &json!(true))
+        );
+    } else {
+        assert!(repeated["Index"].as_u64() > Some(719), "{repeated}");
+    }
     assert_eq!(publish("default")?.status, 403);
     Ok(())
 }
