@@ -175,7 +175,10 @@ fn check_contents(agent: &Agent, expected: Contents) -> Result<()> {
             .and_then(|all| all.iter().find(|new| new["Name"] == old["Name"]))
             .with_context(|| format!("the webhook {} is missing", old["Name"]))?;
         for (field, value) in old.as_object().context("a webhook is an object")? {
-            if !WEBHOOK_PROGRESS.contains(&field.as_str()) {
+            if field == "DeadEvents" || field == "GivenUp" {
+                // Events that are still undelivered become dead letters as the fixture ages.
+                assert!(new[field].as_u64() >= value.as_u64(), "{new}");
+            } else if !WEBHOOK_PROGRESS.contains(&field.as_str()) {
                 assert_eq!(&new[field], value, "{field} of the webhook {}", old["Name"]);
             }
         }
