@@ -35,6 +35,8 @@ pub struct AgentOptions {
     pub token: Option<String>,
     /// Further command-line arguments.
     pub arguments: Vec<String>,
+    /// Further environment variables.
+    pub variables: Vec<(String, String)>,
     /// Whether it listens for other servers.
     pub has_peers: bool,
     /// The host that it runs on, and its address there. By default loopback on the host of the test.
@@ -49,6 +51,7 @@ pub struct Agent {
     data_dir: PathBuf,
     token: Option<String>,
     arguments: Vec<String>,
+    variables: Vec<(String, String)>,
     has_peers: bool,
     host: Option<(Arc<Namespace>, String)>,
     folder: TempDir,
@@ -123,6 +126,7 @@ impl Agent {
             folder: folder.path(),
             data_dir: &data_dir,
             arguments: &options.arguments,
+            variables: &options.variables,
             has_peers: options.has_peers,
             host: options.host.as_ref(),
         };
@@ -133,6 +137,7 @@ impl Agent {
             data_dir,
             token: options.token,
             arguments: options.arguments,
+            variables: options.variables,
             has_peers: options.has_peers,
             host: options.host,
             folder,
@@ -328,6 +333,7 @@ impl Agent {
             folder: self.folder.path(),
             data_dir: &self.data_dir,
             arguments: &self.arguments,
+            variables: &self.variables,
             has_peers: self.has_peers,
             host: self.host.as_ref(),
         };
@@ -438,6 +444,7 @@ struct ProcessOptions<'a> {
     folder: &'a Path,
     data_dir: &'a Path,
     arguments: &'a [String],
+    variables: &'a [(String, String)],
     has_peers: bool,
     host: Option<&'a (Arc<Namespace>, String)>,
 }
@@ -457,6 +464,7 @@ impl ProcessOptions<'_> {
             .arg("--data-dir")
             .arg(self.data_dir)
             .args(self.arguments)
+            .envs(self.variables.iter().cloned())
             // Tests that need a pool enable it with --gossip.
             .env("TIDINGS_SERF_BIND", "off")
             .stdin(Stdio::null())

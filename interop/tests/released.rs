@@ -86,18 +86,40 @@ struct Access {
 /// The fields of a webhook that describe its progress, not its configuration.
 const WEBHOOK_PROGRESS: [&str; 5] = ["Failing", "Index", "Lag", "Rate", "State"];
 
-/// With the default, the frames of the fixtures would expire after a week.
-const KEEP_OLD_DATA: &str = "[retention]\nage = \"36500d\"\n";
+/// Builds a library that sets the clock to an hour after the newest frame. With the real clock, the fixture's IDs would
+/// expire after a day, its webhooks would give up after three, and retention would remove its frames after seven.
+fn build_clock_shift(folder: &Path, expected: &Contents) -> Result<String> {
+    let newest = expected.history.last().context("the history is empty")?;
+    let time = newest["Events"][0]["Time"].as_str().context("no time")?;
+    let age = jiff::Timestamp::now().as_second() - time.parse::<jiff::Timestamp>()?.as_second();
+    let library = folder.join("shift_clock.so");
+    let built = Command::new("cc")
+        .args([
+            "-shared",
+            "-fPIC",
+            &format!("-DSECONDS={}", age - 3_600),
+            "-o",
+        ])
+        .arg(&library)
+        .arg(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/fixtures/released/shift_clock.c"
+        ))
+        .arg("-ldl")
+        .status()
+        .context("cannot run cc")?;
+    ensure!(built.success(), "cannot build {library:?}: {built}");
+    Ok(library.display().to_string())
+}
 
 /// Starts an agent on `data` in this folder. It cannot reach the ports that the old webhooks name.
 fn start(folder: &Path, expected: &Contents) -> Result<Agent> {
     let segment_bytes = &expected.settings["segment_bytes"];
     Agent::start_with(AgentOptions {
-        config: format!(
-            "[store]\nsegment_bytes = \"{segment_bytes}B\"\n[delivery]\nallow = []\n{KEEP_OLD_DATA}"
-        ),
+        config: format!("[store]\nsegment_bytes = \"{segment_bytes}B\"\n[delivery]\nallow = []\n"),
         data_dir: Some(folder.join("data")),
         token: Some(TOKEN.to_owned()),
+        variables: vec![("LD_PRELOAD".into(), build_clock_shift(folder, expected)?)],
         ..AgentOptions::default()
     })
 }
@@ -112,9 +134,7 @@ fn check_data_dir(release: Release, archive: &str) -> Result<()> {
 
     let status = agent.get_json("/v1/status")?;
     assert_eq!(status["Timeline"]["Id"], expected.timeline.as_str());
-    let mut settings = expected.settings.clone();
-    settings["retention"]["age_s"] = json!(36_500 * 86_400_u64);
-    assert_eq!(status["Settings"], settings);
+    assert_eq!(status["Settings"], expected.settings);
 
     check_indexes(&agent, &folder.path().join("data"), &expected)?;
     check_contents(&agent, expected)
@@ -175,10 +195,7 @@ fn check_contents(agent: &Agent, expected: Contents) -> Result<()> {
             .and_then(|all| all.iter().find(|new| new["Name"] == old["Name"]))
             .with_context(|| format!("the webhook {} is missing", old["Name"]))?;
         for (field, value) in old.as_object().context("a webhook is an object")? {
-            if field == "DeadEvents" || field == "GivenUp" {
-                // Events that are still undelivered become dead letters as the fixture ages.
-                assert!(new[field].as_u64() >= value.as_u64(), "{new}");
-            } else if !WEBHOOK_PROGRESS.contains(&field.as_str()) {
+            if !WEBHOOK_PROGRESS.contains(&field.as_str()) {
                 assert_eq!(&new[field], value, "{field} of the webhook {}", old["Name"]);
             }
         }
@@ -204,7 +221,7 @@ fn check_contents(agent: &Agent, expected: Contents) -> Result<()> {
         .map_or(Ok(()), |access| check_access(agent, &access))
 }
 
-/// The team's token has its rights and no others, and the ID of its event counts until it expires.
+/// The team's token has its rights and no others, and the ID of its event is still known.
 fn check_access(agent: &Agent, access: &Access) -> Result<()> {
     let policies = agent.get_json("/v1/policies")?;
     assert_eq!(
@@ -228,18 +245,10 @@ fn check_access(agent: &Agent, access: &Access) -> Result<()> {
         )
     };
     let repeated = publish("team-a")?.json()?;
-    let page = agent.get_json("/v1/history?after=717&limit=1&namespace=*")?;
-    let time = page["Frames"][0]["Events"][0]["Time"].as_str();
-    let time: jiff::Timestamp = time.context("no event at index 718")?.parse()?;
-    // The stored `timeline.dedupe_age` applies before the agent can change it.
-    if jiff::Timestamp::now().as_second() - time.as_second() < 86_400 {
-        assert_eq!(
-            (&repeated["Index"], &repeated["Duplicate"]),
-            (&json!(718), &json!(true))
-        );
-    } else {
-        assert!(repeated["Index"].as_u64() > Some(719), "{repeated}");
-    }
+    assert_eq!(
+        (&repeated["Index"], &repeated["Duplicate"]),
+        (&json!(718), &json!(true))
+    );
     assert_eq!(publish("default")?.status, 403);
     Ok(())
 }
