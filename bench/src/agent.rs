@@ -140,7 +140,7 @@ pub struct AgentStatus {
     pub term: u64,
     /// Index of the newest frame that the agent stores.
     pub newest_index: u64,
-    /// Size of the history on disk.
+    /// Size of the history before compression.
     pub history_bytes: u64,
     /// Event streams that the agent serves.
     pub streams: u64,
@@ -158,7 +158,8 @@ impl AgentStatus {
             is_leader: status["Role"] == "leader",
             term: number("/Term")?,
             newest_index: number("/Timeline/Newest")?,
-            history_bytes: number("/Storage/HistoryBytes")?,
+            history_bytes: number("/Compression/PlainBytes")
+                .or_else(|_| number("/Storage/HistoryBytes"))?,
             streams: number("/Http/Streams")?,
         })
     }
@@ -202,7 +203,8 @@ pub fn get_text_within(address: SocketAddr, path: &str, limit: Duration) -> Resu
     request_text(address, "GET", path, "", limit)
 }
 
-fn request_text(
+/// Like [`request`], for a request that can take long. Returns the text of the answer.
+pub fn request_text(
     address: SocketAddr,
     method: &str,
     path: &str,

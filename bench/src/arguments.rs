@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use anyhow::{Result, ensure};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
+use crate::archive;
 use crate::broadcaster::Chunking;
 use crate::delivery;
 use crate::deployment::{CLUSTER_SERVERS, Deployment};
@@ -98,6 +99,8 @@ pub enum Command {
     Growth(growth::Options),
     /// Compare questions about the history with ClickHouse and DuckDB: keys, payload fields, words, counts
     History(history::Options),
+    /// Measure compressed and archived history: size, replay, questions, publishing meanwhile, start and memory
+    Archive(archive::Options),
     /// Measure signed deliveries to an inbox, beside publishing the same bytes
     Inboxes(inboxes::Options),
     /// Measure the follower of Kubernetes against a scripted apiserver: rate, latency, lists and memory

@@ -1,14 +1,14 @@
 //! `inboxes`: signed deliveries to one server, beside publishing the same bytes.
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, ensure};
 use clap::Args;
 use data_encoding::HEXLOWER;
+use memchr::memmem::find;
 use ring::hmac;
 use serde_json::{Value, json};
 
@@ -16,9 +16,11 @@ use crate::agent::{self, AgentStatus};
 use crate::bound::{Bound, verdict};
 use crate::data_folder::Disk;
 use crate::delivery::requests::wait_until;
+use crate::event_loop::{EventLoop, Handler};
 use crate::median::median;
 use crate::page::{Page, count};
 use crate::process::stop_servers_on_signals;
+use crate::protocol::ProtocolError;
 use crate::run_options::RunOptions;
 
 const BODY_BYTES: usize = 2_048;
@@ -26,6 +28,8 @@ const BODY_BYTES: usize = 2_048;
 const CONNECTIONS: usize = 128;
 /// How long the server may take to publish what it has acknowledged.
 const SPOOL_LIMIT: Duration = Duration::from_secs(60);
+/// How long the server may take for a response.
+const RESPONSE_LIMIT: Duration = Duration::from_secs(60);
 const RATE_TARGET: Bound = Bound::AtLeast(10_000.0);
 /// CPU time of a delivery, relative to publishing.
 const COST_TARGET: Bound = Bound::AtMost(2.0);
@@ -112,14 +116,7 @@ fn measure(program: &Path, folder: &Path, way: Way, count: usize) -> Result<Figu
         .collect();
     let index_before = AgentStatus::fetch(address)?.newest_index;
     let (cpu_before, started) = (server.precise_cpu_time()?, Instant::now());
-    std::thread::scope(|scope| {
-        let shares = requests.chunks(count / CONNECTIONS);
-        let senders: Vec<_> = shares
-            .map(|share| scope.spawn(move || send(address, share)))
-            .collect();
-        let mut results = senders.into_iter().map(|sender| sender.join());
-        results.try_for_each(|result| result.map_err(|_| anyhow!("a sender has panicked"))?)
-    })?;
+    send(address, &requests)?;
     // A delivery that the server has spooled is acknowledged before it is an event.
     let stored =
         || AgentStatus::fetch(address).map_or(0, |status| status.newest_index - index_before);
@@ -198,32 +195,61 @@ fn push(number: usize) -> String {
     push.to_string()
 }
 
-/// Sends each request after the response to the one before.
+/// Sends all requests. Each connection sends its next one after a response.
 fn send(address: SocketAddr, requests: &[String]) -> Result<()> {
-    let socket = TcpStream::connect(address)?;
-    socket.set_nodelay(true)?;
-    let (mut reader, mut head, mut body) = (BufReader::new(&socket), String::new(), Vec::new());
-    for request in requests {
-        (&socket).write_all(request.as_bytes())?;
-        head.clear();
-        while !head.ends_with("\r\n\r\n") {
-            ensure!(
-                reader.read_line(&mut head)? > 0,
-                "the server has closed a connection"
-            );
-        }
-        let length = head
-            .lines()
-            .find_map(|line| line.strip_prefix("content-length: "));
-        body.resize(length.context("a response has no length")?.parse()?, 0);
-        reader.read_exact(&mut body)?;
+    let mut event_loop = EventLoop::new()?;
+    let mut senders = Senders {
+        unsent: requests.iter(),
+        answered: 0,
+        answered_at: Instant::now(),
+    };
+    for request in senders.unsent.by_ref().take(CONNECTIONS) {
+        let token = event_loop.connect(address, None)?;
+        event_loop.out(token).extend_from_slice(request.as_bytes());
+        event_loop.flush(token)?;
+    }
+    while senders.answered < requests.len() {
+        event_loop.poll(RESPONSE_LIMIT, &mut senders)?;
         ensure!(
-            head.starts_with("HTTP/1.1 2"),
-            "a request failed: {head}{}",
-            String::from_utf8_lossy(&body)
+            senders.answered_at.elapsed() < RESPONSE_LIMIT,
+            "the server does not respond"
         );
     }
     Ok(())
+}
+
+struct Senders<'a> {
+    unsent: std::slice::Iter<'a, String>,
+    answered: usize,
+    answered_at: Instant,
+}
+
+impl Handler for Senders<'_> {
+    fn receive(
+        &mut self,
+        _: usize,
+        data: &[u8],
+        out: &mut Vec<u8>,
+    ) -> Result<usize, ProtocolError> {
+        let Some(head_end) = find(data, b"\r\n\r\n") else {
+            return Ok(0);
+        };
+        let head = str::from_utf8(&data[..head_end]).unwrap_or_default();
+        let length = (head.lines())
+            .find_map(|line| line.strip_prefix("content-length: ")?.parse::<usize>().ok())
+            .ok_or_else(|| ProtocolError::unexpected("a response with a length", data))?;
+        let end = head_end + 4 + length;
+        let Some(body) = data.get(head_end + 4..end) else {
+            return Ok(0);
+        };
+        if !head.starts_with("HTTP/1.1 2") {
+            return Err(ProtocolError::rejected(body));
+        }
+        self.answered += 1;
+        self.answered_at = Instant::now();
+        out.extend_from_slice(self.unsent.next().map_or(&[], |it| it.as_bytes()));
+        Ok(end)
+    }
 }
 
 fn render(options: &Options, figures: &[Figures]) -> String {

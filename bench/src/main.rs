@@ -9,9 +9,11 @@
 //!              └───────────► results ─► targets, report
 //! ```
 //!
-//! `delivery`, `gossip`, `gluster`, `growth` and `history` are subcommands with measurements and reports of their own.
+//! `archive`, `delivery`, `gossip`, `gluster`, `growth` and `history` are subcommands with measurements and reports of
+//! their own.
 
 mod agent;
+mod archive;
 mod arguments;
 mod bound;
 mod broadcaster;
@@ -90,6 +92,7 @@ fn run() -> Result<ExitCode> {
             let servers = usize::try_from(*servers)?;
             compare(options, Deployment::Cluster { servers }, *frames)
         }
+        Some(Command::Archive(options)) => archive::run(options),
         Some(Command::Gossip(options)) => gossip::run(options),
         Some(Command::Delivery(options)) => delivery::run(options),
         Some(Command::Gluster(options)) => gluster::run(options),

@@ -33,6 +33,11 @@ tests:
       - { series: 'tidings_publish_overloaded_total{job="tidings", instance="s1"}', values: "7x60" }
       - { series: 'tidings_stream_damaged_total{job="tidings", instance="s1"}', values: "0x60" }
       - { series: 'tidings_history_index_failing{job="tidings", instance="s1"}', values: "0x60" }
+      - { series: 'tidings_history_compression_failing{job="tidings", instance="s1"}', values: "0x60" }
+      - { series: 'tidings_archive_failing{job="tidings", instance="s1"}', values: "0x10 1x3 0x45" }
+      - { series: 'tidings_archive_backlog_seconds{job="tidings", instance="s1"}', values: "0x10 3600 0x48" }
+      - { series: 'tidings_archive_read_failures_total{job="tidings", instance="s1"}', values: "7x60" }
+      - { series: 'tidings_archive_snapshot_failing{job="tidings", instance="s1"}', values: "0x60" }
       - { series: 'tidings_peer_connections_refused_total{job="tidings", instance="s1"}', values: "7x60" }
       - { series: 'tidings_peer_messages_refused_total{job="tidings", instance="s1"}', values: "7x60" }
       - { series: 'tidings_recorder_dropped_total{job="tidings", instance="s1"}', values: "7x60" }
@@ -103,6 +108,11 @@ tests:
       - { series: 'tidings_publish_overloaded_total{job="tidings", instance="s1"}', values: "0+200x60" }
       - { series: 'tidings_stream_damaged_total{job="tidings", instance="s1"}', values: "0+200x60" }
       - { series: 'tidings_history_index_failing{job="tidings", instance="s1"}', values: "1x60" }
+      - { series: 'tidings_history_compression_failing{job="tidings", instance="s1"}', values: "1x60" }
+      - { series: 'tidings_archive_failing{job="tidings", instance="s1"}', values: "1x60" }
+      - { series: 'tidings_archive_backlog_seconds{job="tidings", instance="s1"}', values: "3000+60x60" }
+      - { series: 'tidings_archive_read_failures_total{job="tidings", instance="s1"}', values: "0+1x60" }
+      - { series: 'tidings_archive_snapshot_failing{job="tidings", instance="s1"}', values: "1x60" }
       - { series: 'tidings_peer_connections_refused_total{job="tidings", instance="s1"}', values: "0+200x60" }
       - { series: 'tidings_peer_messages_refused_total{job="tidings", instance="s1"}', values: "0+200x60" }
       - { series: 'tidings_recorder_dropped_total{job="tidings", instance="s1"}', values: "0+200x60" }
@@ -158,6 +168,11 @@ tests:
           - { labels: '{alertname="TidingsPublishSlow"}', value: 1 }
           - { labels: '{alertname="TidingsHistoryDamaged"}', value: 1 }
           - { labels: '{alertname="TidingsIndexFailing"}', value: 1 }
+          - { labels: '{alertname="TidingsCompressionFailing"}', value: 1 }
+          - { labels: '{alertname="TidingsArchiveFailing"}', value: 1 }
+          - { labels: '{alertname="TidingsArchiveBacklog"}', value: 1 }
+          - { labels: '{alertname="TidingsArchiveUnreadable"}', value: 1 }
+          - { labels: '{alertname="TidingsArchiveSnapshotFailing"}', value: 1 }
           - { labels: '{alertname="TidingsPeersRejected"}', value: 1 }
           - { labels: '{alertname="TidingsPoolChangesLost"}', value: 1 }
           - { labels: '{alertname="TidingsGlusterEventsLost"}', value: 1 }

@@ -103,6 +103,41 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot build an index of its history, so searches and counts are slow. Its log has the reason."
 
+      - alert: TidingsCompressionFailing
+        expr: tidings_history_compression_failing == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot compress a segment of its history, so its disk fills faster. `tidings status` has the reason."
+
+      - alert: TidingsArchiveFailing
+        expr: tidings_archive_failing == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the archive, so its disk fills and old events cannot be read. `tidings status` gives the cause and the remedy."
+
+      # The age is that of a segment's last frame, so it is high for a moment when a quiet cluster seals one.
+      - alert: TidingsArchiveBacklog
+        expr: tidings_archive_backlog_seconds > 1800
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Segments on {{ $labels.instance }} have waited {{ $value | humanizeDuration }} for the archive. They stay on disk, whatever [retention] says, and publishing stops when it is full. See `tidings status` on the leader."
+
+      - alert: TidingsArchiveUnreadable
+        expr: increase(tidings_archive_read_failures_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Readers on {{ $labels.instance }} got errors instead of archived events. Its log names the objects; `tidings archive verify` finds all that are missing or damaged."
+
+      - alert: TidingsArchiveSnapshotFailing
+        expr: tidings_archive_snapshot_failing == 1
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot store snapshots in the archive, so a lost cluster would start with older tokens and webhooks, or not at all. `tidings status` gives the reason."
+
       - alert: TidingsPeersRejected
         expr: increase(tidings_peer_connections_refused_total[10m]) + increase(tidings_peer_messages_refused_total[10m]) > 0
         labels: { severity: warning }
@@ -324,7 +359,7 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} deliveries to inboxes are only on the disk of {{ $labels.instance }}, which reaches no leader. Its log gives the reason."
+          summary: "{{ $value }} deliveries to inboxes are only on the disk of {{ $labels.instance }}, which reaches no leader. `tidings status` gives the reason."
 
       - alert: TidingsSpooledDeliveriesRejected
         expr: tidings_inbox_spool_refused_total > 0

@@ -254,9 +254,15 @@ impl Agent {
         kill_process(pid, signal).context("cannot signal the agent")
     }
 
+    /// Replaces its configuration file.
+    pub fn write_config(&self, config: &str) -> Result<()> {
+        let file = self.folder.path().join("config/test.toml");
+        std::fs::write(file, config).context("cannot write the configuration")
+    }
+
     /// Replaces its configuration file and sends `SIGHUP`.
     pub fn reload(&self, config: &str) -> Result<()> {
-        std::fs::write(self.folder.path().join("config/test.toml"), config)?;
+        self.write_config(config)?;
         self.signal(Signal::HUP)
     }
 

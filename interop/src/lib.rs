@@ -17,6 +17,7 @@ mod http;
 mod missing;
 mod network;
 mod nomad_cluster;
+mod object_storage;
 mod otlp_receiver;
 mod pipeline;
 pub mod process;
@@ -32,6 +33,7 @@ pub use http::{
 pub use missing::{installed_program, missing_requirement, path_from_env, require_root};
 pub use network::{Link, Namespace, NamespaceGuard, Network};
 pub use nomad_cluster::{NomadCluster, NomadOptions, OLDEST_NOMAD};
+pub use object_storage::{ObjectStorage, StorageProgram};
 pub use otlp_receiver::{OtlpReceiver, OtlpRequest};
 pub use pipeline::Pipeline;
 pub use programs::{GoClient, ProgramOutput, PythonClient, RunningProgram};

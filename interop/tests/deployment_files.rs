@@ -35,8 +35,9 @@ const ALERT_TABLES: [(&str, &str); 5] = [
     ("docs/relays.md", "## Monitor a relay"),
     ("docs/delivery.md", "## Monitor deliveries"),
 ];
-/// Declare or test the metrics of agents that use TLS, are members of a pool, or follow Kubernetes.
-const OPTIONAL_METRICS: [&str; 3] = [
+/// Declare or test the metrics of agents that use TLS, are members of a pool, follow Kubernetes, or have an archive.
+const OPTIONAL_METRICS: [&str; 4] = [
+    "crates/agent/src/archive/report.rs",
     "crates/kubernetes/follower/tests/following/faults.rs",
     "crates/agent/src/credentials/certificates.rs",
     "crates/agent/src/pool/api.rs",
@@ -325,6 +326,7 @@ impl Deployment {
         for (name, secret) in [
             ("token", TOKEN),
             ("peers-secret", PEERS_SECRET),
+            ("credentials", "access_key = a\nsecret_key = b"),
             ("ca.crt", &authority),
             ("tls.crt", &certificate),
             ("tls.key", &key),
@@ -563,6 +565,24 @@ fn probes_of_the_chart_succeed_with_tls() -> Result<()> {
         let servers = deployment.exec(&list)?;
         assert!(servers.contains("https://"), "{servers}");
     }
+    Ok(())
+}
+
+#[test]
+fn server_of_the_chart_is_ready_while_its_archive_is_away() -> Result<()> {
+    let objects = render_chart(&[
+        "servers=1,kubernetes.enabled=false,serviceAccount.annotations.role=archiver",
+        "archive.url=s3://events/a,archive.endpoint=https://127.0.0.1:1,archive.region=eu",
+        "archive.secretName=mine,archive.files.ca=ca.crt",
+    ])?;
+    let account = &objects[&("ServiceAccount".to_owned(), "test-tidings".to_owned())];
+    assert_eq!(account["metadata"]["annotations"]["role"], "archiver");
+    let deployment = Deployment::start(&[described_pod(&objects, 0)?])?;
+    let host = deployment.network.host(0);
+    let _entered = host.enter()?;
+    deployment.await_probe(&container(&objects)["readinessProbe"])?;
+    let status = deployment.exec(&["status".to_owned()])?;
+    assert!(status.contains("s3://events/a"), "{status}");
     Ok(())
 }
 

@@ -18,6 +18,7 @@ use rustix::process::Signal;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use tidings_interop::cluster::wait_within;
 use tidings_interop::{
     Agent, AgentOptions, Namespace, RunningProgram, path_from_env, request, tidings,
 };
@@ -114,9 +115,16 @@ fn build_clock_shift(folder: &Path, expected: &Contents) -> Result<String> {
 
 /// Starts an agent on `data` in this folder. It cannot reach the ports that the old webhooks name.
 fn start(folder: &Path, expected: &Contents) -> Result<Agent> {
+    start_with(folder, expected, "")
+}
+
+/// Like [`start`], with further keys of `[store]`, and further sections.
+fn start_with(folder: &Path, expected: &Contents, more: &str) -> Result<Agent> {
     let segment_bytes = &expected.settings["segment_bytes"];
     Agent::start_with(AgentOptions {
-        config: format!("[store]\nsegment_bytes = \"{segment_bytes}B\"\n[delivery]\nallow = []\n"),
+        config: format!(
+            "[delivery]\nallow = []\n[store]\nsegment_bytes = \"{segment_bytes}B\"\n{more}"
+        ),
         data_dir: Some(folder.join("data")),
         token: Some(TOKEN.to_owned()),
         variables: vec![("LD_PRELOAD".into(), build_clock_shift(folder, expected)?)],
@@ -266,6 +274,49 @@ fn data_directory_of_a_killed_older_release_opens() -> Result<()> {
     check_data_dir(SECOND, "killed.tar.gz")
 }
 
+#[test]
+fn older_data_directory_keeps_its_format_until_it_is_compressed_and_archived() -> Result<()> {
+    check_tiers(FIRST, "stopped.tar.gz")?;
+    check_tiers(SECOND, "killed.tar.gz")
+}
+
+fn check_tiers(release: Release, archive: &str) -> Result<()> {
+    let folder = release.unpack(archive)?;
+    let (data, bucket) = (folder.path().join("data"), folder.path().join("bucket"));
+    let count_files = |ending: &str| -> Result<usize> {
+        let pattern = format!("{}/history/*.{ending}", data.display());
+        Ok(glob::glob(&pattern)?.count())
+    };
+    // Runs an agent until the history has these numbers of plain and compressed segments.
+    let run = |more: &str, is_done: &dyn Fn(usize, usize) -> bool| -> Result<String> {
+        let config = format!("plain_history_bytes = \"0B\"\n{more}");
+        let mut agent = start_with(folder.path(), &release.contents()?, &config)?;
+        agent
+            .request("POST", "/v1/history/head", &[], b"")?
+            .json()?;
+        // An upload waits for the indexer, which gets little time on a busy machine.
+        wait_within(Duration::from_secs(360), &config, || {
+            Ok(is_done(count_files("ndjson")?, count_files("zst")?).then_some(()))
+        })?;
+        // After a start, few frames are in memory.
+        agent.stop()?;
+        agent.restart()?;
+        check_contents(&agent, release.contents()?)?;
+        agent.stop()?;
+        printed(&["verify", "--data-dir", &data.to_string_lossy()])?;
+        Ok(fs::read_to_string(data.join("format"))?)
+    };
+    assert_eq!(run("", &|_, _| true)?, release.1);
+    assert_eq!(count_files("zst")?, 0);
+    let compress = "history_compression = \"zstd\"\n";
+    let format = run(compress, &|plain, compressed| plain <= 1 && compressed > 0)?;
+    assert_eq!(format, "tidings data 3\n");
+    fs::create_dir(&bucket)?;
+    fs::write(bucket.join("tidings-archive"), "")?;
+    let archive = format!("[archive]\nurl = {bucket:?}\nlocal_bytes = \"1B\"\n");
+    run(&archive, &|plain, compressed| plain + compressed <= 1).map(drop)
+}
+
 /// Restores the snapshot file of a1f3115 to `data` in a new folder.
 fn restore() -> Result<TempDir> {
     let folder = tempfile::tempdir()?;
@@ -395,7 +446,7 @@ fn unprotected_ports_of_later_installations_are_refused() -> Result<()> {
     // Without compression, a new directory has the same format as one of the first release.
     let uncompressed = tempfile::tempdir()?;
     Agent::start_with(AgentOptions {
-        config: "[store]\nlog_compression = \"none\"\n".to_owned(),
+        config: "[store]\nlog_compression = \"none\"\nhistory_compression = \"none\"\n".to_owned(),
         data_dir: Some(uncompressed.path().join("data")),
         ..AgentOptions::default()
     })?

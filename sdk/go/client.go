@@ -249,9 +249,14 @@ func (client *Client) follow(attempt *attempt, subscription Subscription, place 
 		var frame struct {
 			Index  *uint64
 			Events []Recorded
+			Error  *struct{ Message string }
 		}
 		if err := json.Unmarshal(line, &frame); err != nil {
 			return err
+		}
+		// The last line of an agent that cannot read its archive.
+		if frame.Error != nil {
+			return fmt.Errorf("the agent ended the stream: %s", frame.Error.Message)
 		}
 		// The heartbeat {} has no index.
 		if frame.Index == nil || place.isSet && *frame.Index <= place.after {

@@ -12,6 +12,7 @@ use crate::agents::Agent;
 use crate::evidence::{DiskHistory, Evidence};
 use crate::scenario::Scenario;
 use crate::server::{Server, Status};
+use crate::tiers::Storage;
 use crate::trace::Trace;
 use crate::webhooks::{self, RECEIVER_NAMES, Receiver};
 
@@ -23,6 +24,8 @@ pub(crate) struct Cluster {
     pub agents: Vec<Arc<Agent>>,
     /// The hosts of webhooks.
     pub receivers: Vec<Arc<Receiver>>,
+    /// The bucket of the archive.
+    pub storage: Arc<Storage>,
     pub scenario: Scenario,
     pub trace: Trace,
     evidence: Mutex<Evidence>,
@@ -34,9 +37,10 @@ impl Cluster {
     pub fn new(scenario: Scenario, trace: Trace) -> Arc<Self> {
         let join: Vec<String> = (0..2).map(|n| format!("{}:7481", NAMES[n])).collect();
         let expect = scenario.servers as u32;
+        let storage = Storage::new(scenario.seed, &trace);
         let servers = NAMES[..scenario.servers]
             .iter()
-            .map(|name| Server::new(name, &scenario, (expect, join.clone()), &trace))
+            .map(|name| Server::new(name, &scenario, (expect, join.clone()), &storage, &trace))
             .collect();
         let server_names: Vec<String> = NAMES[..scenario.servers]
             .iter()
@@ -56,6 +60,7 @@ impl Cluster {
             servers: Mutex::new(servers),
             agents,
             receivers: receivers.collect(),
+            storage,
             scenario,
             trace,
             evidence: Mutex::default(),
@@ -76,7 +81,7 @@ impl Cluster {
         let mut servers = self.servers.lock();
         let name = NAMES.get(servers.len())?;
         let join = servers.iter().map(|server| server.address()).collect();
-        let server = Server::new(name, &self.scenario, (0, join), &self.trace);
+        let server = Server::new(name, &self.scenario, (0, join), &self.storage, &self.trace);
         server.membership.standby.store(standby, Ordering::Relaxed);
         servers.push(server.clone());
         for agent in &self.agents {
@@ -174,6 +179,14 @@ impl Cluster {
             if !is_settled {
                 return Some(format!("{name} is a {role:?} and {:?}", status.role));
             }
+            if status.compression.backlog_segments > 0 {
+                return Some(format!("{name} has not compressed its segments"));
+            }
+            if let Some(archive) = access.replica.archive_status()
+                && (archive.backlog_segments > 0 || archive.problem.is_some())
+            {
+                return Some(format!("the archive of {name} is busy: {archive:?}"));
+            }
             let here = (status.applied, status.frames_newest, status.members.len());
             match applied {
                 None => applied = Some((here, name.clone())),
@@ -195,12 +208,16 @@ impl Cluster {
         let read = |server: &Arc<Server>| {
             let disk = server.disk();
             let files = disk.files_below(Path::new("/disk/data/history"));
-            let lines = files
-                .into_iter()
-                .filter(|path| path.extension().is_some_and(|kind| kind == "ndjson"));
-            let segments = lines.filter_map(|path| {
+            let segments = files.into_iter().filter_map(|path| {
                 let name = path.file_name()?.to_string_lossy().into_owned();
-                Some((name, disk.peek(&Path::new("/disk").join(path))?.into()))
+                let bytes = disk.peek(&Path::new("/disk").join(path))?;
+                let (name, lines) = match name.strip_suffix(".zst") {
+                    // The checkers report the frames of a damaged file as missing.
+                    Some(plain) => (plain, zstd::decode_all(&bytes[..]).unwrap_or_default()),
+                    None => (&*name, bytes),
+                };
+                name.ends_with(".ndjson")
+                    .then(|| (name.to_owned(), lines.into()))
             });
             DiskHistory {
                 server: server.name.clone(),

@@ -145,7 +145,7 @@ impl RelayedTransaction {
 #[derive(Debug, Clone)]
 pub(crate) struct DiskHistory {
     pub server: String,
-    /// Name and bytes of each segment, in order.
+    /// Name and lines of each segment, in order. A compressed one has the name that it had before.
     pub segments: Vec<(String, Bytes)>,
 }
 
@@ -178,6 +178,8 @@ pub(crate) struct Evidence {
     /// By the names of webhooks.
     pub webhook_evidence: BTreeMap<String, WebhookEvidence>,
     pub histories: Vec<DiskHistory>,
+    /// The objects in the bucket, by name.
+    pub objects: BTreeMap<String, Bytes>,
     /// The newest frame at the end of the run, and the oldest retained one.
     pub newest: u64,
     pub oldest: u64,
@@ -197,6 +199,13 @@ impl Evidence {
             SetResult::Mismatch { .. } | SetResult::Unknown => None,
         });
         published.chain(set).max().unwrap_or_default()
+    }
+
+    /// Number of the retained frames that no server has on its disk.
+    pub fn frames_on_no_disk(&self) -> u64 {
+        let first = |it: &DiskHistory| it.lines().first().map_or(self.newest + 1, |line| line.0);
+        let oldest_local = self.histories.iter().map(first).min();
+        oldest_local.map_or(0, |index| index.saturating_sub(self.oldest))
     }
 
     /// The evidence of one webhook.

@@ -4,6 +4,7 @@
 //! seed ─▶ scenario ─┬─▶ cluster: servers, each the real Replica on a disk and a network in memory
 //!                   ├─▶ agents: relays with the real spool and forwarder, which reach servers over that network
 //!                   ├─▶ webhooks: the real delivery of each server, and receivers that fail in several ways
+//!                   ├─▶ tiers: compression, and an archive in a bucket that is away, loses and damages bytes
 //!                   ├─▶ workload: publishers, subscribers, clients that compare and set
 //!                   └─▶ nemesis: power cuts, kills, partitions, slow and full disks, clocks that jump
 //!                            │
@@ -22,6 +23,7 @@ mod nemesis;
 mod run;
 mod scenario;
 mod server;
+mod tiers;
 mod trace;
 mod webhooks;
 mod workload;
@@ -31,6 +33,7 @@ pub use self::{
     checkers::Violation,
     run::{Outcome, run},
     scenario::Scenario,
+    tiers::{PlannedArchive, Tiers},
     trace::Trace,
     webhooks::{PlannedWebhook, Webhooks},
 };

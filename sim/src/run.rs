@@ -41,6 +41,8 @@ pub struct Outcome {
     pub relayed: usize,
     /// The newest frame.
     pub frames: u64,
+    /// Retained frames that are only in the archive.
+    pub archived: u64,
     /// The broken promises.
     pub violations: Vec<Violation>,
 }
@@ -111,6 +113,7 @@ pub fn run(scenario: &Scenario, trace: &Trace) -> Outcome {
         acknowledged: 0,
         relayed: 0,
         frames: 0,
+        archived: 0,
         violations: vec![Violation {
             promise: "panic",
             at: Duration::ZERO,
@@ -154,6 +157,12 @@ async fn run_scenario(scenario: Scenario, trace: Trace) -> Outcome {
         let name = format!("f{n}");
         let rng = rng.fork(&name);
         subscriber::subscribe_anywhere(&cluster, name, rng);
+    }
+    if scenario.tiers.archive.is_some() || scenario.tiers.plain_bytes.is_some() {
+        for (name, share) in [("midway", 0.5), ("late", 1.0)] {
+            let pause = scenario.faults_for.mul_f64(share);
+            subscriber::subscribe_later(&cluster, name, pause, Rng::new(seed).fork(name));
+        }
     }
     for agent in &cluster.agents {
         agent.start();
@@ -215,6 +224,7 @@ async fn run_scenario(scenario: Scenario, trace: Trace) -> Outcome {
             .filter(|it| it.must_be_recorded())
             .count(),
         frames: evidence.newest,
+        archived: evidence.frames_on_no_disk(),
         violations: std::mem::take(&mut evidence.violations),
     }
 }
@@ -253,6 +263,7 @@ fn check_evidence(cluster: &Cluster) {
     let view = servers.iter().find_map(|server| server.access());
     let mut evidence = cluster.evidence();
     evidence.histories = histories;
+    evidence.objects = cluster.storage.contents();
     for server in servers.iter().filter(|server| server.access().is_none()) {
         if let Some(subscriber) = evidence.subscribers.get_mut(&subscriber::name_at(server)) {
             subscriber.ends_early = true;

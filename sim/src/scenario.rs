@@ -6,6 +6,7 @@ use tidings_platform::simulated::Rng;
 use tidings_timeline::{BrokerConfig, RetentionSettings, Settings};
 
 use crate::agents::Agents;
+use crate::tiers::Tiers;
 use crate::webhooks::Webhooks;
 
 /// The kinds of faults that a run has.
@@ -33,6 +34,8 @@ pub struct FaultKinds {
     pub elections: bool,
     /// Flipped bits on the disk of one server, which is then rebuilt.
     pub damage: bool,
+    /// A bucket that is away or unreliable, and leaders that lose power during an upload.
+    pub bucket: bool,
 }
 
 /// The parameters of a run.
@@ -70,6 +73,8 @@ pub struct Scenario {
     pub agents: Agents,
     /// The webhooks.
     pub webhooks: Webhooks,
+    /// Compression and the archive.
+    pub tiers: Tiers,
 }
 
 impl Scenario {
@@ -120,10 +125,12 @@ impl Scenario {
             readers: 0,
             agents: Agents::of(seed),
             webhooks: Webhooks::of(seed),
+            tiers: Tiers::of(seed),
         };
         faults.removals = rng.percent(30);
         faults.elections = rng.percent(35);
         faults.damage = rng.percent(35);
+        faults.bucket = scenario.tiers.archive.is_some();
         scenario.faults = faults;
         scenario.readers = rng.within(0..3) as usize;
         scenario.broker = BrokerConfig {

@@ -6,20 +6,22 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 pub(crate) use tidings_error_chain::error_chain;
 
+use tidings_archive::ArchiveConfig;
 use tidings_delivery::{AllowedNetworks, AllowedPaths, Delivery, DeliveryConfig};
 use tidings_event::Timestamp;
 use tidings_platform::fs;
 use tidings_platform::net::TcpListener;
 use tidings_platform::simulated::{Disk, Mutex, world};
 use tidings_raft::{
-    DiskLimits, OpenError, PeersConfig, PeersLimits, QueueLimits, Replica, ReplicaConfig,
-    TcpTransport, VerifyHistory, set_aside,
+    DiskLimits, HistoryCompression, OpenError, PeersConfig, PeersLimits, QueueLimits, Replica,
+    ReplicaConfig, TcpTransport, VerifyHistory, set_aside,
 };
 use tokio::sync::watch;
 use tokio::time;
 
 use crate::agents::relay_listener::RelayListener;
 use crate::scenario::Scenario;
+use crate::tiers::Storage;
 use crate::trace::{Trace, note};
 
 /// How long an orderly stop may take.
@@ -72,6 +74,7 @@ pub(crate) struct Server {
     join: Mutex<Vec<String>>,
     expect: u32,
     clock_micros: Arc<AtomicI64>,
+    storage: Arc<Storage>,
     trace: Trace,
     state: Mutex<State>,
     status: watch::Sender<Status>,
@@ -106,6 +109,7 @@ impl Server {
         name: &str,
         scenario: &Scenario,
         (expect, join): (u32, Vec<String>),
+        storage: &Arc<Storage>,
         trace: &Trace,
     ) -> Arc<Self> {
         Arc::new(Self {
@@ -115,6 +119,7 @@ impl Server {
             join: Mutex::new(join),
             expect,
             clock_micros: Arc::new(AtomicI64::new(0)),
+            storage: storage.clone(),
             trace: trace.clone(),
             state: Mutex::new(State {
                 disk: Disk::new(name, scenario.disk_bytes),
@@ -398,16 +403,36 @@ impl Server {
                 log_entries_kept: scenario.log_entries_kept,
                 log_entries_kept_for_peers: scenario.log_entries_kept,
                 log_segment_bytes: scenario.log_segment_bytes,
+                history_compression: match scenario.tiers.plain_bytes {
+                    Some(_) => HistoryCompression::Auto,
+                    None => HistoryCompression::None,
+                },
+                plain_history_bytes: scenario.tiers.plain_bytes.unwrap_or_default(),
                 retention_interval: Duration::from_secs(3),
                 ..DiskLimits::default()
             },
             broker: scenario.broker.clone(),
             verify: VerifyHistory::All,
+            archive: self.archive(),
+            detach_archive: None,
             clock: Arc::new(move || {
                 let now = world::since_epoch().as_micros() as i64;
                 Timestamp::from_unix_micros(now + offset.load(Ordering::Relaxed))
             }),
         }
+    }
+
+    fn archive(&self) -> Option<ArchiveConfig> {
+        let planned = self.scenario.tiers.archive.as_ref()?;
+        Some(ArchiveConfig {
+            seal_after: planned.seal_after,
+            retention_bytes: planned.retention_bytes,
+            local_bytes_max: planned.local_bytes_max,
+            cache_bytes: planned.cache_bytes,
+            retry_delay_max: Duration::from_secs(4),
+            sweep_interval: Duration::from_secs(5),
+            ..ArchiveConfig::new(self.storage.connect(&self.name, self.disk()))
+        })
     }
 
     fn peers(&self, listener: TcpListener) -> PeersConfig {

@@ -4,14 +4,16 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tidings_event::{Index, Limits, NewEvent, Timestamp};
+use tidings_event::{DigestFilter, Index, Limits, NewEvent, Timestamp};
 use tidings_platform::fs;
 use tidings_platform::simulated::{self, Disk, world};
 use tidings_store::{
     History, HistoryConfig, IncomingFile, IncomingSnapshot, LogRecord, MissingFile, RaftLog,
-    RaftLogConfig, SnapshotOffer, StoreError, VerifyOnStart,
+    RaftLogConfig, SegmentCompression, SnapshotOffer, StoreError, VerifyOnStart,
 };
-use tidings_timeline::{Applied, Batch, CommandGroup, Settings, Stamper, StateMachine};
+use tidings_timeline::{
+    Applied, Batch, CommandGroup, HistoryReader as _, Settings, Stamper, StateMachine,
+};
 
 const SEEDS: u64 = 100;
 
@@ -146,6 +148,87 @@ async fn power_cut_during_retention_is_no_damage() {
         };
         let opened = History::open(Path::new("/a-2/history"), config);
         assert!(opened.is_ok(), "seed {seed}: {opened:?}");
+        simulated::end();
+    }
+}
+
+/// Four sealed segments of five frames each, on disk.
+fn four_segments(life: &str, disk: &Arc<Disk>) -> History {
+    let mut history = open_history(life, disk);
+    let mut timeline = StateMachine::new(Settings::default());
+    for _ in 0..4 {
+        append(&mut history, &mut timeline, 5);
+        history.seal().unwrap();
+    }
+    history.sync().unwrap();
+    history
+}
+
+fn compress_all(history: &History) -> Result<(), StoreError> {
+    for frames in history.reader().older_plain_segments(0) {
+        let mut compression = SegmentCompression::begin(history.reader(), frames.start, 0)?;
+        while compression.step()? {}
+    }
+    Ok(())
+}
+
+fn read_frames(history: &History, frames: std::ops::RangeInclusive<u64>) -> Vec<Bytes> {
+    let read = |index| history.reader().read(Index(index), 1, &DigestFilter::All);
+    frames.map(|index| read(index).unwrap().bytes).collect()
+}
+
+/// Opens the history as a start does that continues from a snapshot at frame `last`.
+fn open_at_snapshot(life: &str, disk: &Arc<Disk>, last: u64) -> Result<History, StoreError> {
+    world::mount(life, disk);
+    let config = HistoryConfig {
+        verify: VerifyOnStart::All,
+        durable_to: Some(Index(last)),
+    };
+    let (mut history, _) = History::open(Path::new(&format!("/{life}/history")), config)?;
+    history.truncate_after(Index(last))?;
+    Ok(history)
+}
+
+/// A power failure at any operation loses no frame: while segments are compressed, while retention deletes compressed
+/// ones, and while a start decompresses one.
+#[tokio::test(start_paused = true)]
+async fn power_cut_during_compression_loses_no_frame() {
+    for (seed, phase) in (0..3 * SEEDS).flat_map(|seed| [0, 1, 2].map(|phase| (seed, phase))) {
+        simulated::begin(seed);
+        let mut disk = Disk::new("a", 64 << 20);
+        let mut history = four_segments("a-1", &disk);
+        let expected = read_frames(&history, 1..=20);
+        let operations = seed % 60 + 1;
+        let (first, last) = match phase {
+            0 => {
+                disk.cut_power_after(operations);
+                let _ = compress_all(&history);
+                (1, 20)
+            }
+            1 => {
+                compress_all(&history).unwrap();
+                disk.cut_power_after(operations);
+                let _ = history.retain_from(Index(16));
+                (16, 20)
+            }
+            _ => {
+                compress_all(&history).unwrap();
+                disk = disk.after_kill();
+                disk.cut_power_after(operations);
+                let _ = open_at_snapshot("a-2", &disk, 8);
+                (1, 8)
+            }
+        };
+
+        let disk = disk.after_power_cut();
+        let opened = open_at_snapshot("a-3", &disk, last);
+        assert!(opened.is_ok(), "seed {seed}, phase {phase}: {opened:?}");
+        let found = read_frames(&opened.unwrap(), first..=last);
+        assert_eq!(
+            found,
+            expected[first as usize - 1..last as usize],
+            "seed {seed}, phase {phase}"
+        );
         simulated::end();
     }
 }

@@ -102,6 +102,20 @@ test("the chart covers the whole history exactly, and selects a range by mouse a
   await page.done();
 });
 
+test("with an archive, the chart counts the whole history only on request", async () => {
+  await publish(numberedEvents("Archived", 3));
+  const page = await openPage(browser, "/?topic=Nothing");
+  await page.route(/\/v1\/history\?(?=.*topic=Archived)(?=.*limit=200)/, async (route) => {
+    const response = await route.fetch();
+    await route.fulfill({ response, headers: { ...response.headers(), "x-tidings-oldest-local": "2" } });
+  });
+  await page.goto(`${agent}/?topic=Archived`);
+  await isCounted(page, "3 events, 0 errors, 0 warnings in the last 24h");
+  await page.getByRole("group", { name: "Time of the chart and the facets" }).getByRole("button").last().click();
+  await isCounted(page, "3 events, 0 errors, 0 warnings in the whole history");
+  await page.done();
+});
+
 test("one error among thousands of events has a bar, is a latest failure, and is one click away", async () => {
   const many = numberedEvents("Haystack", 6000);
   many[2000] = { Topic: "Haystack", Type: "Lost", Key: "needle", Payload: { Severity: "error" } };

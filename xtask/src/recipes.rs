@@ -29,7 +29,7 @@ const TEST_STEP_LIMIT: Duration = Duration::from_secs(30 * 60);
 /// How long one test program may take. The longest needs four minutes.
 const TEST_PROGRAM_LIMIT: Duration = Duration::from_secs(15 * 60);
 /// The comparisons, each as short as it can be: that they work, not what they say.
-const BENCH_SMOKES: [(&str, &str); 9] = [
+const BENCH_SMOKES: [(&str, &str); 10] = [
     ("bench, smoke", "--peers tidings"),
     (
         "bench of clusters, smoke",
@@ -41,6 +41,7 @@ const BENCH_SMOKES: [(&str, &str); 9] = [
     ("bench of delivery, smoke", "delivery"),
     ("bench of inboxes, smoke", "inboxes"),
     ("bench of the history, smoke", "history"),
+    ("bench of the archive, smoke", "archive --alone"),
     ("bench of the page, smoke", "page"),
 ];
 /// The folder in `target` for programs of the profile `release`. In `target/release`, those of the profile `bench`

@@ -15,11 +15,12 @@ use crate::child::run_all_lines;
 /// Programs that run at once, for each processor.
 const PROGRAMS_PER_PROCESSOR: usize = 2;
 /// The programs that take longest. They start first, so that no processor is idle at the end.
-const SLOWEST: [&str; 11] = [
+const SLOWEST: [&str; 12] = [
     "page",
     "serf",
     "packages",
     "crash",
+    "archive",
     "delivery",
     "cluster",
     "logs",

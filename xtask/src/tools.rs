@@ -56,6 +56,10 @@ const ETCD: &str = "etcd=3.4.16";
 /// The conda-forge package of Traefik, which reads Nomad's event stream.
 const TRAEFIK: &str = "traefik=3.7.1";
 
+/// The conda-forge packages of two S3 servers, for the archive.
+const SEAWEEDFS: &str = "seaweedfs=4.18";
+const GARAGE: &str = "garage=2.2.0";
+
 /// Programs that check the files in `deploy/`, and their conda-forge packages.
 const DEPLOYMENT_TOOLS: [(&str, &str); 2] = [
     ("helm", "kubernetes-helm=4.2.0"),
@@ -97,6 +101,11 @@ impl Tools {
             python_package(workspace, &python, "interop/chdb", CHDB),
         );
         tools.add(
+            "duckdb",
+            "sudo apt-get install python3 python3-venv",
+            python_package(workspace, &python, "interop/duckdb", DUCKDB),
+        );
+        tools.add(
             "clickhouse",
             "sudo apt-get install clickhouse-server",
             find_clickhouse(workspace),
@@ -135,6 +144,15 @@ impl Tools {
             ),
             install_traefik(workspace),
         );
+        for (name, package, found) in [
+            ("seaweedfs", SEAWEEDFS, seaweedfs(workspace)),
+            ("garage", GARAGE, garage(workspace)),
+        ] {
+            let remedy = format!(
+                "micromamba create --prefix target/interop/{name} --channel conda-forge {package}"
+            );
+            tools.add(name, &remedy, found);
+        }
         for (name, version) in KUBERNETES {
             let packages =
                 format!("kubernetes-server={version} kubernetes-client={version} {ETCD}");
@@ -426,14 +444,36 @@ fn install_kubernetes(
     packages: &str,
 ) -> Result<PathBuf> {
     let folder = workspace.target(&format!("interop/{name}"));
-    // Some builds of the programs do not know their version.
-    let records = folder.join("conda-meta").read_dir().into_iter().flatten();
-    let wanted = format!("kubernetes-server-{version}-");
-    let mut names = records.flatten().map(|record| record.file_name());
-    if !names.any(|name| name.to_string_lossy().starts_with(&wanted)) {
+    if !has_conda_package(&folder, &format!("kubernetes-server={version}")) {
         install_from_conda(&folder, packages)?;
     }
     Ok(folder.join("bin"))
+}
+
+/// The program of SeaweedFS, from conda-forge.
+pub fn seaweedfs(workspace: &Workspace) -> Result<PathBuf> {
+    conda_program(&workspace.target("interop/seaweedfs"), SEAWEEDFS, "weed")
+}
+
+/// The program of Garage, from conda-forge.
+pub fn garage(workspace: &Workspace) -> Result<PathBuf> {
+    conda_program(&workspace.target("interop/garage"), GARAGE, "garage")
+}
+
+/// A program of a conda-forge package, which is installed once for each version.
+fn conda_program(folder: &Path, package: &str, program: &str) -> Result<PathBuf> {
+    if !has_conda_package(folder, package) {
+        install_from_conda(folder, package)?;
+    }
+    Ok(folder.join("bin").join(program))
+}
+
+/// Whether `folder` has the package `NAME=VERSION`. Some builds of programs do not know their version.
+fn has_conda_package(folder: &Path, package: &str) -> bool {
+    let records = folder.join("conda-meta").read_dir().into_iter().flatten();
+    let wanted = format!("{}-", package.replace('=', "-"));
+    let mut names = records.flatten().map(|record| record.file_name());
+    names.any(|name| name.to_string_lossy().starts_with(&wanted))
 }
 
 /// Traefik from conda-forge. One on the `PATH` may be too old to watch Nomad.

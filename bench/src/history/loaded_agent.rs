@@ -10,21 +10,24 @@ use serde::{Deserialize, Serialize};
 
 use super::asking::Frames;
 use super::events::Events;
-use super::questions::Request;
+use super::questions::{Question, Request};
 use super::survey::{Subjects, Survey};
 use super::timing::{Effort, Timed};
 use crate::agent::{self, AgentStatus};
 use crate::delivery::requests::publish;
+use crate::page::count;
 use crate::process::Server;
 
-const CONFIG: &str = "[retention]\nage = \"off\"\nbytes = \"off\"\n";
+const CONFIG: &str = "retention.age = \"off\"\nretention.bytes = \"off\"\n";
 /// A quick run has several segments too.
-const QUICK_CONFIG: &str = "[store]\nsegment_bytes = \"2MiB\"\n";
+const QUICK_CONFIG: &str = "store.segment_bytes = \"2MiB\"\n";
+/// The setting that keeps all segments plain.
+pub const PLAIN: &str = "store.history_compression = \"none\"\n";
 /// Size of one request while loading.
-const REQUEST_BYTES: usize = 8 << 20;
+pub const REQUEST_BYTES: usize = 8 << 20;
 
 /// What a folder contains. Its file `loaded.json` is written when all events are stored.
-#[derive(Deserialize, Serialize)]
+#[derive(Clone, Deserialize, Serialize)]
 pub struct Contents {
     pub subjects: Subjects,
     /// The last frame that the questions are about.
@@ -48,7 +51,7 @@ pub struct LoadedAgent {
 }
 
 impl Launcher<'_> {
-    /// Starts an agent with its data in `folder`. Publishes the events, unless an earlier run has done that.
+    /// Starts an agent with plain segments in `folder`. Publishes the events, unless an earlier run has done that.
     pub fn start(self, folder: &Path, events: &Events) -> Result<LoadedAgent> {
         let note = folder.join("loaded.json");
         let loaded = fs::read(&note).ok();
@@ -56,7 +59,7 @@ impl Launcher<'_> {
             // An earlier run was interrupted while it published.
             fs::remove_dir_all(folder.join("data"))?;
         }
-        let (server, address) = self.launch(&folder.join("data"))?;
+        let (server, address) = self.launch(&folder.join("data"), PLAIN)?;
         let contents = match loaded {
             Some(text) => {
                 serde_json::from_slice(&text).with_context(|| format!("read {}", note.display()))?
@@ -74,13 +77,12 @@ impl Launcher<'_> {
         })
     }
 
-    fn launch(self, data: &Path) -> Result<(Server, SocketAddr)> {
+    /// Starts an agent that keeps its whole history. `settings` has dotted keys, and then perhaps sections.
+    pub fn launch(self, data: &Path, settings: &str) -> Result<(Server, SocketAddr)> {
         fs::create_dir_all(self.scratch)?;
         let config = self.scratch.join("tidings.toml");
-        fs::write(
-            &config,
-            [CONFIG, if self.is_quick { QUICK_CONFIG } else { "" }].concat(),
-        )?;
+        let quick = if self.is_quick { QUICK_CONFIG } else { "" };
+        fs::write(&config, [CONFIG, quick, settings].concat())?;
         let arguments = ["--dev".into(), "--config".into(), config.into()];
         let (mut server, listening) =
             agent::launch_with_data(self.program, self.scratch, data, &arguments)?;
@@ -132,9 +134,25 @@ impl LoadedAgent {
         })
     }
 
+    /// The number of loaded events.
+    pub fn count_events(&self) -> Result<u64> {
+        let total = self.frames()?.ask(&Request::Count(String::new()))?;
+        total.concat().trim().parse().context("count the events")
+    }
+
+    /// Measures the CPU time of an answer, and prints it.
+    pub fn measure(&self, question: &Question, effort: Effort) -> Result<Timed> {
+        let timed = self
+            .repeat(&question.request, effort)
+            .context(question.name)?;
+        eprintln!("  {}: {} ms", question.name, count(timed.median_ms()));
+        question.check(&timed.rows)?;
+        Ok(timed)
+    }
+
     /// Measures the CPU time of the whole process, which includes threads that have ended. The kernel reports it in
     /// steps of 10 ms, so a round repeats a fast question many times.
-    pub fn measure(&self, request: &Request, effort: Effort) -> Result<Timed> {
+    fn repeat(&self, request: &Request, effort: Effort) -> Result<Timed> {
         let frames = self.frames()?;
         let rows = frames.ask(request)?;
         let round = |_| {

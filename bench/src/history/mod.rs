@@ -5,42 +5,35 @@
 //!    └─► survey ─► questions ─► each of the three answers ─► equal? ─► report
 //! ```
 
-mod asking;
-mod events;
+pub mod asking;
+pub mod events;
 mod interference;
-mod loaded_agent;
-mod peers;
-mod questions;
+pub mod loaded_agent;
+pub mod peers;
+pub mod question_options;
+pub mod questions;
 mod report;
-mod settling;
+pub mod settling;
 mod survey;
-mod timing;
+pub mod timing;
 pub mod web_page;
 
-use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::Result;
 use clap::{Args, ValueEnum};
-use tidings_generator::RARE_WORD;
 
 use crate::data_folder::Disk;
 use crate::median::median;
-use crate::page::{Page, count};
+use crate::page::Page;
 use crate::process::stop_servers_on_signals;
-use crate::run_options::RunOptions;
 use events::Events;
 use loaded_agent::{Launcher, LoadedAgent};
 use peers::{Engine, Peers};
-use questions::{Question, Request, questions};
+use question_options::{QUICK_EVENTS, QuestionOptions};
 use report::{Answers, Figures};
 use settling::{await_idle, await_indexes};
-use timing::Effort;
-
-const EVENTS: u64 = 1_000_000;
-const QUICK_EVENTS: u64 = 5_000;
 
 /// Options of `history`.
 #[derive(Args, Debug)]
@@ -59,33 +52,13 @@ pub struct Options {
     )]
     events_file: Vec<PathBuf>,
 
-    /// A word that few payloads have, and no other field
-    #[arg(long, value_parser = word)]
-    word: Option<String>,
-
     /// Run only these measurements [default: all]
     #[arg(long, value_delimiter = ',', value_enum)]
     only: Vec<Workload>,
 
-    /// Measure without ClickHouse and DuckDB
-    #[arg(long)]
-    alone: bool,
-
-    /// PYTHONPATH with which python3 finds chdb and duckdb [default: install them under target/]
-    #[arg(long, value_name = "FOLDERS", conflicts_with = "alone")]
-    python_path: Option<OsString>,
-
-    /// Keep the data of all systems in this folder, and use it if it is there already
-    #[arg(long, value_name = "FOLDER")]
-    keep: Option<PathBuf>,
-
-    /// Print the tables as Markdown
-    #[arg(long)]
-    markdown: bool,
-
-    /// Options of every measurement.
+    /// Options that `archive` has too.
     #[command(flatten)]
-    run: RunOptions,
+    shared: QuestionOptions,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -96,13 +69,6 @@ enum Workload {
     Indexing,
     /// Delay of publishers while four expensive questions about the first history run
     Publishing,
-}
-
-fn word(text: &str) -> Result<String, &'static str> {
-    match text.len() >= 5 && text.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
-        true => Ok(text.to_owned()),
-        false => Err("use at least five letters or digits of ASCII"),
-    }
 }
 
 impl Options {
@@ -116,43 +82,25 @@ impl Options {
             .chain(self.events.iter().copied().map(Events::Invented))
             .collect();
         if all.is_empty() {
-            all.push(Events::Invented(if self.run.quick {
-                QUICK_EVENTS
-            } else {
-                EVENTS
-            }));
+            all.push(self.shared.default_events());
         }
         all
-    }
-
-    fn effort(&self) -> Effort {
-        Effort {
-            rounds: self.run.rounds(),
-            cpu_time_min: Duration::from_millis(if self.run.quick { 10 } else { 1_000 }),
-        }
-    }
-
-    fn questions(&self, agent: &LoadedAgent) -> Vec<Question> {
-        questions(
-            &agent.contents.subjects,
-            self.word.as_deref().unwrap_or(RARE_WORD),
-        )
     }
 }
 
 /// Measures each history, and prints the tables. Fails if the systems give different answers.
 pub fn run(options: &Options) -> Result<ExitCode> {
     stop_servers_on_signals()?;
-    let needs_peers = !options.alone && options.has(Workload::Questions);
+    let needs_peers = !options.shared.alone && options.has(Workload::Questions);
     let peers = needs_peers
-        .then(|| Peers::find(options.python_path.as_ref()))
+        .then(|| Peers::find(options.shared.python_path.as_ref()))
         .transpose()?;
-    let temporary = options.run.data_folder(Disk::Required)?;
-    let parent = std::path::absolute(options.keep.as_deref().unwrap_or(temporary.path()))?;
+    let temporary = options.shared.run.data_folder(Disk::Required)?;
+    let parent = std::path::absolute(options.shared.keep.as_deref().unwrap_or(temporary.path()))?;
     let launcher = Launcher {
-        program: &options.run.tidings()?,
+        program: &options.shared.run.tidings()?,
         scratch: &temporary.path().join("agent"),
-        is_quick: options.run.quick,
+        is_quick: options.shared.run.quick,
     };
     let mut histories = Vec::new();
     for events in options.histories() {
@@ -166,8 +114,8 @@ pub fn run(options: &Options) -> Result<ExitCode> {
         };
         histories.push(history.measure(peers.as_ref().filter(|_| history.is_first))?);
     }
-    let mut page = Page::new(options.markdown);
-    page.rounds(&options.run);
+    let mut page = Page::new(options.shared.markdown);
+    page.rounds(&options.shared.run);
     report::render(&mut page, &histories);
     println!("{}", page.text.trim_end());
 
@@ -218,8 +166,7 @@ impl History<'_> {
         figures.index_bytes = await_indexes(agent.address)?;
         figures.history_bytes = agent.contents.history_bytes as f64;
         await_idle(&agent.server)?;
-        let total = agent.frames()?.ask(&Request::Count(String::new()))?;
-        figures.events = total.concat().trim().parse().context("count the events")?;
+        figures.events = agent.count_events()?;
 
         if self.options.has(Workload::Questions) {
             self.ask(&agent, peers, &mut figures)?;
@@ -242,18 +189,9 @@ impl History<'_> {
     }
 
     fn ask(&self, agent: &LoadedAgent, peers: Option<&Peers>, figures: &mut Figures) -> Result<()> {
-        let effort = self.options.effort();
-        for question in self.options.questions(agent) {
-            let tidings = agent
-                .measure(&question.request, effort)
-                .context(question.name)?;
-            eprintln!("  {}: {} ms", question.name, count(tidings.median_ms()));
-            ensure!(
-                tidings.rows.is_empty() != question.has_matches,
-                "{}: the answer has {} rows; do the events have the word of --word?",
-                question.name,
-                tidings.rows.len()
-            );
+        let effort = self.options.shared.effort();
+        for question in self.options.shared.questions(agent) {
+            let tidings = agent.measure(&question, effort)?;
             figures.answers.push(Answers {
                 question,
                 tidings,
@@ -284,10 +222,14 @@ impl History<'_> {
 
     fn publish(&self, agent: &LoadedAgent) -> Result<[f64; 2]> {
         eprintln!("  publishing beside questions");
-        let events = if self.options.run.quick { 100 } else { 2_000 };
-        let questions = self.options.questions(agent);
+        let events = if self.options.shared.run.quick {
+            100
+        } else {
+            2_000
+        };
+        let questions = self.options.shared.questions(agent);
         let round = |_| interference::measure(agent.frames()?, &questions, events);
-        let rounds: Vec<[f64; 2]> = (0..self.options.run.rounds())
+        let rounds: Vec<[f64; 2]> = (0..self.options.shared.run.rounds())
             .map(round)
             .collect::<Result<_>>()?;
         Ok([0, 1].map(|at| median(rounds.iter().map(|round| round[at])).unwrap_or(f64::NAN)))

@@ -2,7 +2,8 @@
 
 The argument is a JSON file with `engine`, the statements `setup`, the `queries`, `rounds`, and `seconds`, for which a
 round repeats a query. The output is a JSON list. For each query, it has the first column of the result, and for each
-round the CPU milliseconds of one execution. Data is in the working directory.
+round the CPU milliseconds of one execution. Data is in the working directory. The tests of the archive use this
+program too.
 """
 
 import json
@@ -20,7 +21,7 @@ def clickhouse() -> tuple[Execute, FirstColumn]:
 
     session = Session("clickhouse")
     return (
-        lambda sql: session.query(sql, "TabSeparated").bytes(),
+        lambda sql: session.query(sql, "TabSeparatedRaw").bytes(),
         lambda result: [line.split(b"\t")[0].decode() for line in result.splitlines()],
     )
 

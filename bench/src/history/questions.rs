@@ -1,5 +1,6 @@
 //! The questions, as requests to tidings and as SQL, with their goals.
 
+use anyhow::{Result, ensure};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::peers::Engine;
@@ -14,6 +15,16 @@ pub enum Request {
     Count(String),
 }
 
+impl Request {
+    /// The most rows that an answer has.
+    pub fn rows_max(&self) -> usize {
+        match self {
+            Request::Events(_, limit) => *limit,
+            Request::Count(_) => usize::MAX,
+        }
+    }
+}
+
 pub struct Question {
     pub name: &'static str,
     pub request: Request,
@@ -24,7 +35,9 @@ pub struct Question {
     pub goal: (Engine, f64),
     /// Whether it reads the payload of every event.
     pub is_expensive: bool,
-    pub has_matches: bool,
+    /// Whether it asks for a rare key or a rare word.
+    pub is_lookup: bool,
+    has_matches: bool,
 }
 
 impl Question {
@@ -34,6 +47,17 @@ impl Question {
             Request::Events(_, NEWEST) => 2.0,
             _ => growth,
         }
+    }
+
+    /// Checks that the answer has rows, unless the question is about something absent.
+    pub fn check(&self, rows: &[String]) -> Result<()> {
+        ensure!(
+            rows.is_empty() != self.has_matches,
+            "{}: the answer has {} rows; do the events have the word of --word?",
+            self.name,
+            rows.len()
+        );
+        Ok(())
     }
 
     fn events(
@@ -49,6 +73,7 @@ impl Question {
                 .map(|condition| vec![format!("SELECT * FROM events WHERE {condition}")]),
             goal,
             is_expensive: false,
+            is_lookup: false,
             has_matches: true,
         }
     }
@@ -76,6 +101,7 @@ impl Question {
             queries,
             goal: (Engine::ClickHouse, 0.2),
             is_expensive: false,
+            is_lookup: true,
             has_matches: key != ABSENT_KEY,
         }
     }
@@ -98,6 +124,7 @@ impl Question {
             queries: groups.map(query),
             goal,
             is_expensive: false,
+            is_lookup: false,
             has_matches: true,
         }
     }
@@ -137,15 +164,18 @@ pub fn questions(subjects: &Subjects, word: &str) -> Vec<Question> {
             [both_fields(&clickhouse_field), both_fields(&duckdb_field)],
             (Engine::ClickHouse, 0.1),
         ),
-        Question::events(
-            "a rare word",
-            parameter("search", &word),
-            [
-                format!("hasToken(lower(Payload), '{word}')"),
-                contains(&*word),
-            ],
-            (Engine::ClickHouse, 0.5),
-        ),
+        Question {
+            is_lookup: true,
+            ..Question::events(
+                "a rare word",
+                parameter("search", &word),
+                [
+                    format!("hasToken(lower(Payload), '{word}')"),
+                    contains(&*word),
+                ],
+                (Engine::ClickHouse, 0.5),
+            )
+        },
         Question::events(
             "a part of that word",
             parameter("search", part),

@@ -15,7 +15,7 @@ const ALLOCATION_EVENTS: usize = 4;
 const FILTER_MATCHES: usize = 6;
 
 /// What the questions ask for.
-#[derive(Debug, Deserialize, Serialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Deserialize, Serialize, PartialEq, Eq)]
 pub struct Subjects {
     /// The rarest key with [`NEWEST`] events, or else the most frequent one.
     pub rare_key: String,

@@ -34,6 +34,13 @@ pub enum StartError {
         #[source]
         source: SecretFileError,
     },
+    /// The archive has no usable credentials or certificates.
+    #[error("cannot use the archive")]
+    Archive {
+        /// The reason.
+        #[source]
+        source: Box<tidings_bucket::OpenError>,
+    },
     /// The data directory cannot be created.
     #[error(
         "cannot create the data directory {path}; choose one that this user may write with --data-dir, or try --dev"

@@ -11,6 +11,7 @@ use tidings_raft::{OpenError, ReadOnlyTimeline, stored_node_id};
 use tidings_tls::ServerTls;
 use tracing::warn;
 
+use crate::archive::open_archive;
 use crate::config::Config;
 use crate::credentials::token::TokenText;
 use crate::error::StartError;
@@ -81,7 +82,8 @@ pub(crate) async fn serve_until_space(
     let node_id = stored_node_id(data_dir)
         .map_err(failed)?
         .unwrap_or_default();
-    let replica = wiring::replica_config(config, data_dir, node_id);
+    let mut replica = wiring::replica_config(config, data_dir, node_id);
+    open_archive(config, &mut replica)?;
     let opened = tokio::task::spawn_blocking(|| ReadOnlyTimeline::open(replica)).await;
     let opened = opened.unwrap_or_else(|error| {
         let reason = error.to_string();

@@ -24,6 +24,7 @@ pub(crate) fn start_indexer(
     };
     let rules = shared.current_rules(&replica.clone().into());
     let indexer = Indexer::start(replica.broker().history(), index, rules)?;
+    replica.archive_search_indexes(indexer.indexes());
     let shared = shared
         .with_indexes(indexer.indexes())
         .with_status_source(Arc::new(IndexReport(indexer.indexes())));

@@ -15,12 +15,14 @@
 //! - `credentials`: the tokens, secrets and certificates that the configuration names.
 //! - `process`: what the agent needs from its operating system, such as signals, ports and a log.
 //! - `roles`: an agent is a server, which stores the timeline, or a relay, which forwards events to servers.
+//! - `archive`: the object storage in which servers keep older history.
 //! - `pool`: an agent is also a member of a Serf pool, which works without a timeline.
 //! - `sources`: where events come from, besides the HTTP API and the pool.
 //! - `demo`: writes invented events to a new timeline.
 //! - `subsystems`: everything that an agent starts, and the order in which it stops.
 
 mod agent;
+mod archive;
 mod config;
 mod credentials;
 mod demo;
@@ -39,9 +41,10 @@ mod subsystems;
 mod wiring;
 
 pub use agent::Agent;
+pub use archive::check_archive;
 pub use config::Installation;
 pub use config::{
-    BrokerConfig, Config, ConfigError, DATA_DIR_DEFAULT, DataDir, DeliveryConfig,
+    ArchiveConfig, BrokerConfig, Config, ConfigError, DATA_DIR_DEFAULT, DataDir, DeliveryConfig,
     GOSSIP_ADDRESS_DEFAULT, GlusterConfig, HTTP_ADDRESS_DEFAULT, HttpConfig, InboxesConfig, Layers,
     LimitsConfig, LinksConfig, LoadedConfig, LogConfig, LogFormat, LogLevel, NodeConfig, Origin,
     PEERS_ADDRESS_DEFAULT, PeersConfig, PoolProfile, Problem, RelayConfig, RetentionConfig,

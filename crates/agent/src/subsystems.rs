@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidings_api::{ApiShared, Backend, CounterTask};
+use tidings_backup::SnapshotFailure;
 use tidings_delivery::Delivery;
 use tidings_events_socket::EventSink;
 use tidings_history::Indexer;
@@ -14,6 +15,7 @@ use tidings_tls::ServerTls;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::warn;
 
+use crate::archive::{ArchiveReport, start_snapshots};
 use crate::config::Config;
 use crate::credentials::certificates::PresentedCertificates;
 use crate::credentials::token::TokenText;
@@ -78,6 +80,8 @@ pub(crate) struct RunningSubsystems {
     validator_updates: Option<AbortOnDropHandle<()>>,
     /// Warns about certificates that expire soon.
     expiry_warnings: Option<AbortOnDropHandle<()>>,
+    /// Stores snapshots in the archive.
+    archive_snapshots: Option<AbortOnDropHandle<()>>,
     sockets: RunningSockets,
     gluster: Option<RunningReceiver>,
     listening_file: ListeningFile,
@@ -222,6 +226,14 @@ impl BoundSubsystems {
         }
         let expiry_warnings = certificates
             .map(|certificates| AbortOnDropHandle::new(tokio::spawn(certificates.warn_daily())));
+        let mut archive_snapshots = None;
+        if let Role::Server(server) = &self.role {
+            let (replica, failure) = (server.replica(), SnapshotFailure::default());
+            archive_snapshots = (server.archive())
+                .map(|client| start_snapshots(replica, client, config, failure.clone()));
+            let report = ArchiveReport::new(replica, server.archive(), config, failure);
+            shared = shared.with_status_source(Arc::new(report));
+        }
         let mut indexer = None;
         if let Some(replica) = self.role.replica() {
             let started = start_indexer(replica, config, &self.data_dir, shared);
@@ -278,6 +290,7 @@ impl BoundSubsystems {
             join_check: self.join_check,
             validator_updates,
             expiry_warnings,
+            archive_snapshots,
             listening_file: self.listening_file,
             role: self.role,
         })
@@ -288,6 +301,7 @@ impl RunningSubsystems {
     /// Stops all subsystems, each before those that it depends on. If the agent has failed, it does not transfer the
     /// leadership first.
     pub(crate) async fn stop(self, has_failed: bool) {
+        drop(self.archive_snapshots);
         // These write their progress to the timeline, which is fastest while this server leads.
         if let Some(delivery) = self.delivery {
             delivery.stop().await;

@@ -91,6 +91,8 @@ pub(crate) fn replica_config(config: &Config, data_dir: &Path, node_id: u64) -> 
             free_reserve: config.store.reserve_bytes,
             snapshot_log_bytes: config.store.snapshot_log_bytes,
             log_compression: config.store.log_compression,
+            history_compression: config.store.history_compression,
+            plain_history_bytes: config.store.plain_history_bytes,
             ..DiskLimits::default()
         },
         broker: tidings_timeline::BrokerConfig {
@@ -105,6 +107,8 @@ pub(crate) fn replica_config(config: &Config, data_dir: &Path, node_id: u64) -> 
             VerifyDepth::Tail => VerifyHistory::Tail,
             VerifyDepth::All => VerifyHistory::All,
         },
+        archive: None,
+        detach_archive: None,
         clock: Arc::new(|| Timestamp::from(SystemTime::now())),
     }
 }

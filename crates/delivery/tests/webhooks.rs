@@ -40,6 +40,8 @@ async fn open(dir: &Path) -> Replica {
         disk: DiskLimits::default(),
         broker: BrokerConfig::default(),
         verify: VerifyHistory::default(),
+        archive: None,
+        detach_archive: None,
         clock: Arc::new(|| Timestamp::from(SystemTime::now())),
     };
     let replica = Replica::open(config).await.unwrap();

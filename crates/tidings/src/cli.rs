@@ -12,6 +12,7 @@ use crate::access::policy::PolicyVerb;
 use crate::access::tls::TlsVerb;
 use crate::access::token::TokenVerb;
 use crate::agents::agent::AgentArgs;
+use crate::agents::archive::ArchiveVerb;
 use crate::agents::config_check::ConfigCheckArgs;
 use crate::agents::rebuild::RebuildArgs;
 use crate::agents::server::ServerVerb;
@@ -62,7 +63,7 @@ const VERB_GROUPS: [(&str, &[&str]); 7] = [
     (
         "Agents and servers",
         &[
-            "agent", "config", "status", "server", "snapshot", "verify", "rebuild",
+            "agent", "config", "status", "server", "snapshot", "archive", "verify", "rebuild",
         ],
     ),
     ("Access", &["token", "policy", "issuer", "app", "tls"]),
@@ -96,8 +97,9 @@ const VERB_GROUPS: [(&str, &[&str]); 7] = [
 const HELP: &str = "help";
 
 /// Verbs that do not connect to an agent's HTTP API. They reject the options for it, and their help does not list them.
-const VERBS_WITHOUT_CONNECTION: [&str; 7] =
-    ["agent", "config", "emit", "keygen", "listen", "logs", "tls"];
+const VERBS_WITHOUT_CONNECTION: [&str; 8] = [
+    "agent", "archive", "config", "emit", "keygen", "listen", "logs", "tls",
+];
 
 /// Further verbs that need no connection. They ignore the options, which the alias of a shell may add to every command.
 const VERBS_THAT_IGNORE_CONNECTION: [&str; 5] = [
@@ -497,10 +499,24 @@ Examples:
   tidings snapshot restore tidings.snap"
     )]
     Snapshot(SnapshotVerb),
+    /// List or check the archive, or start a lost cluster from it
+    #[command(
+        subcommand,
+        after_help = "\
+Examples:
+  tidings archive list --config /etc/tidings
+  tidings archive verify --url s3://tidings/production
+  tidings archive restore --config /etc/tidings --data-dir /var/lib/tidings
+
+These commands need no agent. They use the section [archive] of the configuration, and the variables
+TIDINGS_ARCHIVE_*."
+    )]
+    Archive(ArchiveVerb),
     /// Check a data directory for damage, compare all servers, or prove that the history was not changed
     #[command(after_help = "\
 Examples:
   tidings verify --data-dir /var/lib/tidings
+  tidings verify --data-dir /var/lib/tidings --config /etc/tidings
   tidings verify --cluster
   tidings verify --cluster --quick --addr s1.example:7480
   tidings verify --head --seal > head.json

@@ -4,7 +4,7 @@
 //! `process` and `failure` contain what several verbs share.
 //!
 //! `agent` and `config check` start or check an agent. Most other verbs are clients of an
-//! agent's HTTP API; the verbs in `serf` use its Serf RPC, and `emit` its Unix socket. `rebuild`, `tls`, `verify`,
+//! agent's HTTP API; the verbs in `serf` use its Serf RPC, and `emit` its Unix socket. `archive`, `rebuild`, `tls`, `verify`,
 //! `server recover` and `snapshot inspect` can work on files alone. If started as `serf` or `gluster-eventsapi`, the program behaves like
 //! the original command of that name.
 
@@ -27,7 +27,7 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use crate::access::{app, issuer, policy, tls, token};
-use crate::agents::{agent, config_check, rebuild, server, snapshot, status, verify};
+use crate::agents::{agent, archive, config_check, rebuild, server, snapshot, status, verify};
 use crate::cli::{Cli, ConfigVerb, Verb};
 use crate::events::{
     catalog, count, diff, emit, explain, history, publish, reporters, state, stream, top,
@@ -88,6 +88,7 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         Verb::Policy(verb) => block_on(policy::run(verb, connection.client()?)),
         Verb::Issuer(verb) => block_on(issuer::run(verb, connection.client()?)),
         Verb::App(verb) => block_on(app::run(verb, connection.client()?)),
+        Verb::Archive(verb) => block_on(archive::run(verb)),
         Verb::Snapshot(verb) => block_on(snapshot::run(verb, connection)),
         Verb::Verify(args) if args.cluster => {
             block_on(verify::cluster::run(args, connection.client()?))

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+#[path = "snapshot/archive/mod.rs"]
+mod archive;
 mod real_agent;
 
 use std::io::{Read as _, Write as _};

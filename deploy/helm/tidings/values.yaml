@@ -37,8 +37,25 @@ kubernetes:
   createRole: true
 
 storage:
-  size: 20Gi               # retention.bytes, the log, and two snapshots of the state
+  size: 20Gi               # retention.bytes, the log, two snapshots of the state, and the archive's cache and backlog
   className: ""            # the cluster's default
+
+# Keep older history in S3-compatible storage. Further settings, such as retention_age, go under [archive] in `config`.
+archive:
+  url: ""                  # s3://BUCKET/PREFIX
+  endpoint: ""             # AWS
+  region: ""
+  # Secret with the files below. Without it, the servers use the identity of their service account.
+  secretName: ""
+  # The keys of these files in the secret. An empty one is not used.
+  files:
+    credentials: credentials   # archive.credentials_file
+    snapshotKey: ""            # archive.snapshot_key_file
+    ca: ""                     # archive.ca_file
+
+serviceAccount:
+  # For example eks.amazonaws.com/role-arn, the role that may use the archive.
+  annotations: {}
 
 # Further settings, as in tidings.toml.
 config: |

@@ -1,6 +1,7 @@
-//! Three servers and a relay that require tokens, each under a memory cap.
+//! Three servers with an archive and a relay that require tokens, each under a memory cap.
 
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -10,6 +11,7 @@ use parking_lot::Mutex;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use tempfile::TempDir;
 use tidings_generator::Team;
 use tidings_interop::{Agent, AgentOptions, Response, request};
 
@@ -29,6 +31,7 @@ const AGENTS_TOKEN: &str = "the-token-of-the-servers-of-this-day";
 /// Lower limits than the defaults, so that the check of memory is strict. `monitor` has their sum.
 const CONFIG: &str = r#"
 [broker]
+ring_bytes = "16MiB"
 held_bytes = "32MiB"
 [limits]
 buffered_bytes = "32MiB"
@@ -36,9 +39,9 @@ buffered_bytes = "32MiB"
 queue_bytes_max = "16MiB"
 [peers]
 buffered_bytes = "64MiB"
-[retention]
-bytes = "1TiB"
 "#;
+/// Approximate size of an event's line.
+const EVENT_BYTES: u64 = 1_000;
 
 /// A token, as its creation returns it.
 #[derive(Deserialize)]
@@ -55,21 +58,26 @@ pub struct Cluster {
     epochs: [AtomicU64; AGENTS],
     /// In the order of [`Team::ALL`].
     tokens: Vec<Token>,
+    archive: TempDir,
 }
 
 impl Cluster {
-    pub fn start() -> Result<Cluster> {
+    /// Starts the agents for a day with this many events.
+    pub fn start(events: u64) -> Result<Cluster> {
         let mut cluster = Cluster {
             agents: Vec::new(),
             addresses: Vec::new(),
             epochs: Default::default(),
             tokens: Vec::new(),
+            archive: TempDir::new()?,
         };
+        std::fs::write(cluster.archive.path().join("tidings-archive"), "")?;
+        let config = CONFIG.to_owned() + &tiers_config(events, cluster.archive.path());
         let mut joins = Vec::new();
         for number in 0..SERVERS {
             let flags = format!("--server --bootstrap-expect {SERVERS} --node server-{number}");
             let server = Agent::launch(AgentOptions {
-                config: CONFIG.to_owned(),
+                config: config.clone(),
                 token: Some(AGENTS_TOKEN.to_owned()),
                 arguments: flags
                     .split(' ')
@@ -277,6 +285,34 @@ impl Cluster {
             sleep(RETRY_DELAY);
         }
     }
+}
+
+/// At the end of the day, about half of the frames are only in the archive, and an eighth are plain. The cache is
+/// smaller than the archive.
+fn tiers_config(events: u64, archive: &Path) -> String {
+    let bytes = events * EVENT_BYTES;
+    let segment_bytes = segment_bytes(events);
+    let (plain_bytes, local_frames) = (bytes / 8, events / 3);
+    let cache_bytes = (bytes / 50).max(1 << 20);
+    format!(
+        r#"
+[store]
+segment_bytes = "{segment_bytes}B"
+plain_history_bytes = "{plain_bytes}B"
+[retention]
+bytes = "off"
+frames = {local_frames}
+[archive]
+url = {archive:?}
+cache_bytes = "{cache_bytes}B"
+snapshot_interval = "30s"
+"#
+    )
+}
+
+/// The size of segments in a day with this many events.
+pub fn segment_bytes(events: u64) -> u64 {
+    (events * EVENT_BYTES / 32).clamp(1 << 20, 64 << 20)
 }
 
 pub fn policy_of(team: Team) -> &'static str {

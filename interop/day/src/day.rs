@@ -40,7 +40,7 @@ pub struct Day {
 impl Day {
     pub fn start(events: u64, duration_min: Duration) -> Result<Day> {
         Ok(Day {
-            cluster: Cluster::start()?,
+            cluster: Cluster::start(events)?,
             model: RwLock::default(),
             receiver: Receiver::start()?,
             events,

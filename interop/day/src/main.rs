@@ -7,6 +7,8 @@
 //!    model ◀──────────────────────────────── compare every answer
 //! ```
 //!
+//! The history moves through its three tiers meanwhile: plain, compressed, and archived in a directory.
+//!
 //! The seed determines the events and what each user asks for, but not the timing. To test a new kind of request, add
 //! a file to `users/` and a row to its `ACTIONS`.
 
@@ -18,6 +20,7 @@ mod monitor;
 mod publisher;
 mod query;
 mod receiver;
+mod tiers;
 mod users;
 mod wire;
 
@@ -94,7 +97,7 @@ fn run(arguments: &Arguments) -> Result<()> {
                 println!("{seconds:>5} s: {} events", day.published());
             }
         }
-        day.attempt("at the end", || users::read_everything(day));
+        day.attempt("at the end", || read_every_tier(day));
         day.end();
     });
     print!("{}", day.report());
@@ -104,6 +107,13 @@ fn run(arguments: &Arguments) -> Result<()> {
     day.cluster.stop()?;
     let (events, seconds) = (day.published(), began.elapsed().as_secs());
     println!("{events} events in {seconds} s; every answer was right");
+    Ok(())
+}
+
+fn read_every_tier(day: &Day) -> Result<()> {
+    for (tier, bytes) in tiers::measure_reads(&day.cluster, || users::read_everything(day))? {
+        day.note_peak(format!("last reads of {tier} segments, KiB"), bytes >> 10);
+    }
     Ok(())
 }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use tidings_interop::request;
 
-use crate::cluster::{RELAY, name};
+use crate::cluster::{RELAY, name, segment_bytes};
 use crate::day::Day;
 
 const HEALTH_WITHIN: Duration = Duration::from_secs(1);
@@ -22,8 +22,10 @@ fn planned_bytes(agent: usize, events: u64) -> u64 {
         return at_start + buffered_requests + rings;
     }
     let (state, ids) = (MIB, 50 * events.min(1_000_000));
-    let (ring, history_reads, queue) = (64 * MIB, 32 * MIB, 16 * MIB);
-    let (indexes, read_buffers) = ((16 * events).min(64 * MIB), 29 * MIB);
+    let (ring, history_reads, queue) = (16 * MIB, 32 * MIB, 16 * MIB);
+    let (indexes, read_buffers) = ((16 * events).min(64 * MIB), 58 * MIB);
+    let (compressed_parts, archive_reads) = (24 * MIB, 100 * MIB);
+    let upload = segment_bytes(events) / 2;
     // The day's questions have few groups, and it has no counters.
     let (index_cache, indexing, questions) = (64 * MIB, 40 * MIB, 10 * MIB);
     let (peer_messages, log_entries) = (64 * MIB, 32 * MIB);
@@ -34,6 +36,9 @@ fn planned_bytes(agent: usize, events: u64) -> u64 {
         + history_reads
         + indexes
         + read_buffers
+        + compressed_parts
+        + archive_reads
+        + upload
         + index_cache
         + indexing
         + questions

@@ -32,8 +32,10 @@ pub const CLUSTER_TIMEOUT: Duration = Duration::from_secs(60);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Delay between checks of a condition.
 const POLL: Duration = Duration::from_millis(20);
-/// Settings of all agents. Segments are small, so that a short test seals some.
+/// Settings of all agents. Segments are small, so that a short test seals some. They stay plain, so that
+/// those of all servers can be compared.
 const CONFIG: &str = "[store]\nsegment_bytes = \"1MiB\"\nreserve_bytes = \"16MiB\"\n\
+                      plain_history_bytes = \"1TiB\"\n\
                       [http]\ninsecure = true\n";
 
 /// Default number of rounds.
@@ -305,14 +307,26 @@ pub(crate) fn get(address: SocketAddr, target: &str) -> Result<Value> {
 ///
 /// # Errors
 /// Those of `check`, and when it returns no value in time.
-pub fn wait_for<T>(what: &str, mut check: impl FnMut() -> Result<Option<T>>) -> Result<T> {
-    let deadline = Instant::now() + CLUSTER_TIMEOUT;
+pub fn wait_for<T>(what: &str, check: impl FnMut() -> Result<Option<T>>) -> Result<T> {
+    wait_within(CLUSTER_TIMEOUT, what, check)
+}
+
+/// Like [`wait_for`], with another time limit.
+///
+/// # Errors
+/// Those of `check`, and when it returns no value in time.
+pub fn wait_within<T>(
+    limit: Duration,
+    what: &str,
+    mut check: impl FnMut() -> Result<Option<T>>,
+) -> Result<T> {
+    let deadline = Instant::now() + limit;
     loop {
         if let Some(value) = check()? {
             return Ok(value);
         }
         if Instant::now() > deadline {
-            bail!("waited {CLUSTER_TIMEOUT:?} for {what}");
+            bail!("waited {limit:?} for {what}");
         }
         sleep(POLL);
     }

@@ -89,6 +89,7 @@ inboxes inbound/inboxes ACCEPTED_MAX the last {} accepted
 inboxes inbound/inboxes REFUSED_MAX and {} refused deliveries
 inboxes inbound/inboxes INBOXES_MAX There can be {} inboxes
 inboxes core/api-types INBOX_BODY_BYTES_MAX A body has at most {},
+inboxes edge/spool REJECTED_BYTES_MAX that file has {},
 inboxes inbound/inboxes FAILED_MAX stores {} failed deliveries
 inboxes inbound/inboxes FAILED_BYTES_MAX or {} of them
 inboxes inbound/inboxes FAILED_IN_ALL_MAX all inboxes together {}.
@@ -119,6 +120,7 @@ nomad nomad UNCHUNKED_IDLE_TIMEOUT otherwise after {}.
 nomad nomad/client LINE_BYTES_MAX A frame exceeded {}.
 operations core/timeline ENTRY_OVERHEAD_BYTES with {} bytes of overhead
 operations core/raft STEP_DOWN_INTERVAL at most every {}.
+operations core/raft COMPRESSION_RETRY_DELAY the server retries every {}.
 operations core/raft CACHE_BYTES_MAX for other servers ({})
 operations http/api SENT_LISTS_BYTES_MAX lists of the state ({})
 operations http/api FREE_ATTEMPTS {} wrong tokens from

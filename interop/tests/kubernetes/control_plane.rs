@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tidings_interop::{path_from_env, process, request, unused_address, unused_ip};
@@ -16,6 +17,8 @@ use crate::api::Api;
 use crate::waiting::wait_until;
 
 const ETCD: &str = "etcd";
+/// The folder with a copy of etcd's data.
+const BACKUP: &str = "etcd-backup";
 const APISERVER: &str = "kube-apiserver";
 const CONTROLLERS: [&str; 2] = ["kube-controller-manager", "kube-scheduler"];
 
@@ -234,6 +237,28 @@ impl ControlPlane {
             json!({ "revision": revision, "physical": true }),
         )
         .map(drop)
+    }
+
+    /// Copies etcd's data. It is paused meanwhile, so the copy is what a crash would leave.
+    pub fn back_up(&self) -> Result<()> {
+        let etcd = Pid::from_child(self.running.get(ETCD).context("etcd does not run")?);
+        kill_process(etcd, Signal::STOP)?;
+        let copied = output(
+            Command::new("cp")
+                .arg("-a")
+                .args([ETCD, BACKUP].map(|it| self.path(it))),
+        );
+        kill_process(etcd, Signal::CONT)?;
+        copied.map(drop)
+    }
+
+    /// Returns the cluster to its backup, with the resource versions of that time. The controllers stop.
+    pub fn restore(&mut self) -> Result<()> {
+        self.kill_all();
+        fs::remove_dir_all(self.path(ETCD))?;
+        fs::rename(self.path(BACKUP), self.path(ETCD))?;
+        self.start_etcd()?;
+        self.start_apiserver()
     }
 
     /// Replaces the cluster by an empty one at the same address, without controllers.

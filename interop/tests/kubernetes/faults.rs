@@ -5,6 +5,7 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
+use tidings_interop::cluster::{Cluster, ClusterOptions};
 use tidings_interop::tidings;
 
 use crate::api::{RBAC, rules};
@@ -12,6 +13,7 @@ use crate::followed::{
     CONFIG_MAPS, DEPLOYMENTS, FollowedCluster, KINDS, NAMESPACED, OTHERS, deployment,
 };
 use crate::objects::{EVENTS, event};
+use crate::timeline::Timeline;
 use crate::waiting::wait_until;
 
 const GAPS: &str = "Tidings:kubernetes";
@@ -101,6 +103,48 @@ pub fn killed_agent_continues_at_its_position(cluster: &mut FollowedCluster) -> 
     Ok(())
 }
 
+pub fn next_leader_stores_each_change_once(cluster: &mut FollowedCluster) -> Result<()> {
+    const CHANGES: usize = 30;
+    let kubeconfig = cluster.plane.path("tidings");
+    let mut servers = Cluster::start(ClusterOptions {
+        relays: 0,
+        config: format!(
+            "[kubernetes]\nkubeconfig = {kubeconfig:?}\nkinds = ['cm', 'events']\nnamespaces = ['shop']\n"
+        ),
+        ..ClusterOptions::default()
+    })?;
+    let leader = servers.leader()?;
+    let timeline = Timeline::at(servers.servers[(leader + 1) % 3].address());
+    timeline.await_type("KubeConfigMap:database", "Listed")?;
+    let api = &cluster.plane.api;
+    api.create_named(CONFIG_MAPS, "handed-over")?;
+    timeline.await_type("KubeConfigMap:handed-over", "Created")?;
+    for step in 0..CHANGES {
+        set_label(cluster, "handed-over", &step.to_string())?;
+        api.create(
+            EVENTS,
+            event(&format!("handover-{step}"), "2026-01-01T00:00:00Z"),
+        )?;
+        if step == CHANGES / 2 {
+            servers.servers[leader].kill()?;
+        }
+    }
+    let last = (CHANGES - 1).to_string();
+    let step_of = |event: &Value| event["Payload"]["Object"]["metadata"]["labels"]["step"].clone();
+    timeline.await_event("KubeConfigMap:handed-over", |it| step_of(it) == last)?;
+    timeline.await_type(&format!("KubeEvent:handover-{last}"), "Unhealthy")?;
+    let changes = timeline.events("topic=KubeConfigMap:handed-over")?;
+    let steps: Vec<_> = changes[1..].iter().map(step_of).collect();
+    let expected: Vec<_> = (0..CHANGES).map(|it| json!(it.to_string())).collect();
+    ensure!(steps == expected, "{steps:?}");
+    for step in 0..CHANGES {
+        let types = timeline.types(&format!("KubeEvent:handover-{step}"))?;
+        ensure!(types == ["Unhealthy"], "Event {step}: {types:?}");
+    }
+    ensure!(timeline.types(GAPS)?.is_empty(), "a gap was reported");
+    Ok(())
+}
+
 pub fn restart_of_the_apiserver_loses_nothing(cluster: &mut FollowedCluster) -> Result<()> {
     cluster.plane.api.create_named(CONFIG_MAPS, "lasting")?;
     expect_types(cluster, "lasting", &["Created"])?;
@@ -155,6 +199,43 @@ pub fn nothing_was_recorded_twice(cluster: &mut FollowedCluster) -> Result<()> {
     Ok(())
 }
 
+pub fn position_in_the_future_is_noticed_after_a_restore(
+    cluster: &mut FollowedCluster,
+) -> Result<()> {
+    cluster.plane.back_up()?;
+    // A starting apiserver writes some objects, which must not reach the position again.
+    for step in 4..64 {
+        set_label(cluster, "lasting", &step.to_string())?;
+    }
+    cluster.plane.api.create_named(CONFIG_MAPS, "undone")?;
+    expect_types(cluster, "undone", &["Created"])?;
+    cluster.agent.stop()?;
+    cluster.plane.restore()?;
+    cluster.agent.restart()?;
+
+    let timeline = cluster.timeline();
+    timeline.await_event(GAPS, |gap| {
+        gap["Payload"]["Gap"]["Reason"] == "snapshot_restored"
+    })?;
+    let status = printed_status(cluster)?;
+    ensure!(status.contains("is in the future"), "{status}");
+    expect_types(cluster, "undone", &["Created", "Deleted"])?;
+    let restored = timeline
+        .events("topic=KubeConfigMap:lasting")?
+        .pop()
+        .unwrap_or_default();
+    let labels = &restored["Payload"]["Object"]["metadata"]["labels"];
+    ensure!(labels["step"] == "3", "{restored}");
+    expect_types(cluster, "database", &["Created", "Changed"])?;
+    // A watch from the stored position would skip this version.
+    cluster
+        .plane
+        .api
+        .create_named(CONFIG_MAPS, "after-restore")?;
+    expect_types(cluster, "after-restore", &["Created"])?;
+    timeline.await_watches(KINDS)
+}
+
 pub fn recreated_cluster_is_noticed(cluster: &mut FollowedCluster) -> Result<()> {
     cluster.plane.recreate()?;
     let (api, timeline) = (&cluster.plane.api, cluster.timeline());
@@ -167,6 +248,9 @@ pub fn recreated_cluster_is_noticed(cluster: &mut FollowedCluster) -> Result<()>
         gap["Payload"].to_string().contains("indexes_restarted")
     })?;
     let status = printed_status(cluster)?;
-    ensure!(status.contains("recreated"), "{status}");
+    ensure!(
+        status.contains("recreated: its identity changed"),
+        "{status}"
+    );
     Ok(())
 }

@@ -42,8 +42,16 @@ const STEPS: &[Step] = steps![
     faults::restart_of_the_apiserver_loses_nothing,
     faults::changes_before_a_compaction_are_found_by_comparison,
     faults::nothing_was_recorded_twice,
-    faults::recreated_cluster_is_noticed,
 ];
+
+/// One version suffices for these, and the restore needs another start of the apiserver.
+const NEWEST_STEPS: &[Step] = steps![
+    faults::next_leader_stores_each_change_once,
+    faults::position_in_the_future_is_noticed_after_a_restore,
+];
+
+/// It removes the objects of all earlier steps.
+const RECREATION: &[Step] = steps![faults::recreated_cluster_is_noticed];
 
 /// The chart needs Kubernetes 1.25.
 const CHART_STEPS: &[Step] = steps![chart::installed_chart_follows_the_cluster];
@@ -60,10 +68,13 @@ fn run(variable: &str, steps: &[Step]) -> Result<()> {
 
 #[test]
 fn newest_kubernetes_is_followed() -> Result<()> {
-    run("TIDINGS_KUBERNETES", &[STEPS, CHART_STEPS].concat())
+    run(
+        "TIDINGS_KUBERNETES",
+        &[STEPS, NEWEST_STEPS, RECREATION, CHART_STEPS].concat(),
+    )
 }
 
 #[test]
 fn oldest_kubernetes_is_followed() -> Result<()> {
-    run("TIDINGS_OLDEST_KUBERNETES", STEPS)
+    run("TIDINGS_OLDEST_KUBERNETES", &[STEPS, RECREATION].concat())
 }

@@ -1,6 +1,7 @@
 """Tests with a real agent. TIDINGS_BIN is the path of its program."""
 
 import contextlib
+import http.client
 import os
 import pathlib
 import signal
@@ -110,6 +111,11 @@ class WithoutAgent(unittest.TestCase):
         line = f'{{"Index":1,"Events":[{{"Payload":{{"a":{digits},"b":7}}}}]}}\n'
         [frame] = tidings._http._frames([line.encode()])
         self.assertEqual(frame["Events"][0]["Payload"], {"a": digits, "b": 7})
+
+    def test_error_line_of_a_stream_is_reported(self) -> None:
+        line = b'{"Error":{"Code":"archive_damaged","Message":"the object 1.ndjson.zst is missing"}}\n'
+        with self.assertRaisesRegex(http.client.HTTPException, "1.ndjson.zst is missing"):
+            list(tidings._http._frames([line]))
 
     def test_error_names_the_unreachable_socket(self) -> None:
         unreachable = self.assertRaisesRegex(tidings.Unavailable, "no-such-socket.*TIDINGS_SOCKET")

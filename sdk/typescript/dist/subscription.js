@@ -184,6 +184,9 @@ function timelineOf(response) {
     return response.headers.get("X-Tidings-Timeline") ?? undefined;
 }
 function parseFrame(address, line) {
+    // The last line of an agent that cannot read its archive.
+    if (line.startsWith('{"Error":'))
+        throw new AttemptFailed(`${address} ended the stream: ${line}`);
     try {
         return JSON.parse(line);
     }

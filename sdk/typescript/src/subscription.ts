@@ -210,6 +210,8 @@ function timelineOf(response: Response): string | undefined {
 }
 
 function parseFrame<Of>(address: string, line: string): Of {
+  // The last line of an agent that cannot read its archive.
+  if (line.startsWith('{"Error":')) throw new AttemptFailed(`${address} ended the stream: ${line}`);
   try {
     return JSON.parse(line) as Of;
   } catch {

@@ -2,15 +2,19 @@
 
 use crate::evidence::Evidence;
 
-pub(super) fn check(evidence: &mut Evidence) {
+pub(super) fn check(evidence: &mut Evidence, has_archive: bool) {
     let histories = evidence.histories.clone();
     let Some((first, others)) = histories.split_first() else {
         return;
     };
+    // Each server removes archived segments by itself, and a new one never gets them.
+    let oldest = histories.iter().filter_map(|it| it.segments.first());
+    let shared_from = oldest.map(|(name, _)| name).max().filter(|_| has_archive);
     for other in others {
         let names = |h: &crate::evidence::DiskHistory| {
             h.segments
                 .iter()
+                .filter(|(name, _)| Some(name) >= shared_from)
                 .map(|(n, _)| n.clone())
                 .collect::<Vec<_>>()
         };

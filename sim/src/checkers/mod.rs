@@ -1,6 +1,7 @@
 //! Checks the evidence of a run, with one file for each promise.
 
 mod g1_one_history;
+mod g2_in_a_tier;
 mod g2_nothing_lost;
 mod g3_contiguous;
 mod g4_subscribers;
@@ -38,7 +39,11 @@ impl fmt::Display for Violation {
 
 /// Runs all checks.
 pub(crate) fn check(evidence: &mut Evidence, scenario: &Scenario) {
-    g1_one_history::check(evidence);
+    let archive = scenario.tiers.archive.as_ref();
+    if let Some(planned) = archive {
+        g2_in_a_tier::check(evidence, planned);
+    }
+    g1_one_history::check(evidence, archive.is_some());
     let timeline = timeline(evidence);
     g2_nothing_lost::check(evidence, &timeline);
     g3_contiguous::check(evidence);

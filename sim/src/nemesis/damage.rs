@@ -180,6 +180,7 @@ fn flip(disk: &Disk, rng: &mut Rng) -> Option<(PathBuf, u64)> {
     let mut files = disk.files_below(&Path::new("/disk/data").join(folder));
     files.retain(|path| match kind {
         "" => path.file_name().is_some_and(|name| name == "vote"),
+        "ndjson" => path.extension().is_some_and(|is| is == kind || is == "zst"),
         _ => path.extension().is_some_and(|is| is == kind) && !is_spare(path),
     });
     // The newest segment is still being written.

@@ -13,6 +13,7 @@ use tokio::time::{self, Instant};
 
 use crate::cluster::Cluster;
 use crate::server::{Server, Status, Stop};
+use crate::tiers::BucketFaults;
 use crate::trace::note;
 
 /// The kinds of faults. A kind that a list contains twice is twice as likely.
@@ -40,6 +41,11 @@ enum Fault {
     Transfer,
     ReplaceLeader,
     Damage,
+    /// Some servers, or all, cannot reach the bucket.
+    BucketAway,
+    UnreliableBucket,
+    /// The leader loses power right after one of its next writes to the bucket.
+    PowerCutInUpload,
 }
 
 /// Injects faults until the scenario's time for faults is over, then removes all faults.
@@ -95,6 +101,15 @@ fn kinds(cluster: &Cluster) -> Vec<Fault> {
         &[Fault::Transfer, Fault::ReplaceLeader, Fault::ReplaceLeader],
     );
     add(kinds.damage, &[Fault::Damage]);
+    add(
+        kinds.bucket,
+        &[
+            Fault::BucketAway,
+            Fault::UnreliableBucket,
+            Fault::UnreliableBucket,
+        ],
+    );
+    add(kinds.bucket && kinds.restarts, &[Fault::PowerCutInUpload]);
     faults
 }
 
@@ -245,7 +260,38 @@ fn inject_fault(cluster: &Arc<Cluster>, fault: Fault, rng: &mut Rng) {
         Fault::Transfer => members::transfer(cluster, rng.fork("transfer")),
         Fault::ReplaceLeader => elections::replace_leader(cluster, rng.fork("election")),
         Fault::Damage => damage::inject_fault(cluster, one, rng.fork("damage")),
+        Fault::BucketAway => {
+            let percent = [40, 100][rng.index_below(2)];
+            let names = servers.iter().map(|server| server.name.clone());
+            let names = names.filter(|_| rng.percent(percent)).collect();
+            disturb_bucket(cluster, pause, |faults| faults.cut_off = names);
+        }
+        Fault::UnreliableBucket => {
+            let percent = rng.within(10..50);
+            disturb_bucket(cluster, pause, |faults| faults.failure_percent = percent);
+        }
+        Fault::PowerCutInUpload => {
+            if let Some(leader) = cluster.leader() {
+                let cut = Some((leader.name.clone(), rng.within(1..3)));
+                disturb_bucket(cluster, pause, |faults| faults.power_cut = cut);
+                start_again(leader, pause + Duration::from_secs(1));
+            }
+        }
     }
+}
+
+/// Adds a fault of the bucket. All of them end after the pause.
+fn disturb_bucket(cluster: &Arc<Cluster>, pause: Duration, add: impl FnOnce(&mut BucketFaults)) {
+    cluster.storage.set_faults(|faults| {
+        add(faults);
+        note!(cluster.trace, "nemesis: {faults:?}");
+    });
+    let cluster = cluster.clone();
+    after(pause, move || {
+        note!(cluster.trace, "nemesis: the bucket works");
+        let storage = &cluster.storage;
+        storage.set_faults(|faults| *faults = BucketFaults::default());
+    });
 }
 
 fn after(pause: Duration, work: impl FnOnce() + Send + 'static) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tidings_event::{Expression, Filter, FrameView, Index, NamespaceSet, TopicSet};
-use tidings_platform::simulated::Rng;
+use tidings_platform::simulated::{Rng, world};
 use tidings_timeline::SubscriptionError;
 use tokio::time;
 
@@ -41,6 +41,12 @@ pub(crate) fn subscribe_anywhere(cluster: &Arc<Cluster>, name: String, mut rng: 
         .percent(60)
         .then(|| TOPICS[rng.index_below(TOPICS.len())].to_owned());
     tokio::spawn(follow(cluster.clone(), name, topic, None, Some(rng)));
+}
+
+/// Like [`subscribe_anywhere`], after a pause. The first frames have then left the memory, and possibly the disks.
+pub(crate) fn subscribe_later(cluster: &Arc<Cluster>, name: &str, pause: Duration, rng: Rng) {
+    let (cluster, name) = (cluster.clone(), name.to_owned());
+    world::run_after(pause, move || subscribe_anywhere(&cluster, name, rng));
 }
 
 /// Reads the history of a server from the beginning, as a new subscriber does.

@@ -35,6 +35,8 @@ function tokenKey(): string {
 export class Api {
   /** Asks the user for a token. The page replaces it by its dialog. */
   askForToken: () => Promise<string> = () => Promise.reject(new Error("this page has no dialog for a token"));
+  /** Whether an answer has shown that older events are only in the server's archive. */
+  hasArchive = false;
   /** The open dialog, which all rejected requests wait for. */
   private dialog: Promise<void> | undefined;
 
@@ -84,6 +86,7 @@ export class Api {
         cache: "no-store",
         redirect: "error",
       });
+      this.hasArchive ||= response.headers.has("X-Tidings-Oldest-Local");
       if (response.ok) return response;
       const error = await errorOf(response);
       if (response.status !== 403 || error.code !== "permission_denied") throw error;

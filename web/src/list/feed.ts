@@ -321,7 +321,8 @@ export class Feed {
 
   /** Adds the events of one line of the stream. */
   private receive(line: string): void {
-    const frame = this.parse(line) as Partial<Frame>;
+    const frame = this.parse(line) as Partial<Frame> & { Error?: { Message: string } };
+    if (frame.Error !== undefined) throw new Error(frame.Error.Message);
     if (frame.Index === undefined || frame.Events === undefined) return;
     frame.Events = this.withinTimes(frame.Events);
     if (frame.Index > this.last) {

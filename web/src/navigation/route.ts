@@ -35,7 +35,8 @@ export interface Route {
   at: string;
   /** The event that is open: its index and ID (`4711.01KAN…`), or only an index for the first event there. */
   event: string;
-  span: Span;
+  /** Empty: the default, which depends on the server. */
+  span: Span | "";
   /** Payload fields that have a facet: `Payload.Allocation.JobID`. */
   facets: string[];
   /** Whether runs of similar events share one line. */
@@ -59,7 +60,7 @@ export const HOME: Route = {
   filter: NO_FILTER,
   at: "",
   event: "",
-  span: "all",
+  span: "",
   facets: [],
   isFolded: true,
   topic: "",

@@ -38,7 +38,9 @@ interface Props {
 
 /** The timeline view: filter, facets, chart, latest failures, list of events, and the event that is open. */
 export function Timeline({ api, route, navigate }: Props): JSX.Element {
-  const { at, event, span, isFolded } = route;
+  const { at, event, isFolded } = route;
+  // Counting years of an archive takes many requests, and fails while the archive is unreachable.
+  const span = route.span || (api.hasArchive ? "24h" : "all");
   // Each navigation parses the filter anew. An equal one must not repeat the requests.
   const filter = useMemo(() => route.filter, [JSON.stringify(route.filter)]);
   const [, rerender] = useReducer((count: number, _: null) => count + 1, 0);

@@ -1,10 +1,11 @@
 //! Conflicts between settings whose values are valid by themselves.
 
+use tidings_raft::HistoryCompression;
 use tidings_settings::Conflict;
 
 use crate::config::sections::{Config, SerfConfig};
 use crate::config::setting::setting;
-use crate::config::{exposure, tls_conflicts};
+use crate::config::{archive_conflicts, exposure, tls_conflicts};
 
 /// The first setting must not be larger than the second. The text is the reason.
 const SIZE_ORDER: &[(&str, &str, &str)] = &[
@@ -56,9 +57,21 @@ pub(crate) fn conflicts(config: &Config) -> Vec<Conflict> {
     found.extend(server_conflict(config));
     found.extend(tls_conflicts::conflicts(config));
     found.extend(config.sources().iter().flat_map(|it| it.conflicts()));
+    found.extend(archive_conflicts::conflict(config));
+    found.extend(downgrade_conflict(config));
     found.extend(config.links.conflicts());
     found.extend(serf_secret_conflicts(&config.serf));
     found
+}
+
+fn downgrade_conflict(config: &Config) -> Option<Conflict> {
+    let changes_format = config.store.history_compression == HistoryCompression::Zstd;
+    (changes_format && config.timeline.allow_downgrade).then(|| Conflict {
+        settings: vec!["store.history_compression", "timeline.allow_downgrade"],
+        sentence: "store.history_compression is \"zstd\", but timeline.allow_downgrade is true, and earlier versions \
+                   cannot read a compressed history; remove one of them"
+            .to_owned(),
+    })
 }
 
 fn size_conflict(config: &Config, small: &str, large: &str, reason: &str) -> Option<Conflict> {
@@ -148,4 +161,21 @@ fn server_conflict(config: &Config) -> Vec<Conflict> {
         });
     }
     found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn compressed_history_conflicts_with_a_downgrade() {
+        let mut config = Config::default();
+        config.timeline.allow_downgrade = true;
+        assert!(conflicts(&config).is_empty());
+        config.store.history_compression = HistoryCompression::Zstd;
+        assert_eq!(
+            conflicts(&config)[0].settings[0],
+            "store.history_compression"
+        );
+    }
 }

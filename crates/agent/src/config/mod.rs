@@ -7,6 +7,7 @@
 //!                                           └─▶ reload: a running Config with the new values that need no restart
 //! ```
 
+mod archive_conflicts;
 pub(crate) mod conflicts;
 pub(crate) mod exposure;
 mod file;
@@ -24,9 +25,10 @@ pub use layers::{ConfigError, Layers, LoadedConfig};
 pub use origin::{Origin, Problem};
 pub use reference::{reference, sample};
 pub use sections::{
-    BrokerConfig, Config, DATA_DIR_DEFAULT, DataDir, DeliveryConfig, GOSSIP_ADDRESS_DEFAULT,
-    GlusterConfig, HTTP_ADDRESS_DEFAULT, HttpConfig, InboxesConfig, LimitsConfig, LinksConfig,
-    LogConfig, LogFormat, LogLevel, NodeConfig, PEERS_ADDRESS_DEFAULT, PeersConfig, PoolProfile,
-    RelayConfig, RetentionConfig, SERF_RPC_ADDRESS_DEFAULT, SerfConfig, ServerConfig, SocketConfig,
-    SpoolConfig, StoreConfig, StreamConfig, TimelineConfig, VerifyDepth,
+    ArchiveConfig, BrokerConfig, Config, DATA_DIR_DEFAULT, DataDir, DeliveryConfig,
+    GOSSIP_ADDRESS_DEFAULT, GlusterConfig, HTTP_ADDRESS_DEFAULT, HttpConfig, InboxesConfig,
+    LimitsConfig, LinksConfig, LogConfig, LogFormat, LogLevel, NodeConfig, PEERS_ADDRESS_DEFAULT,
+    PeersConfig, PoolProfile, RelayConfig, RetentionConfig, SERF_RPC_ADDRESS_DEFAULT, SerfConfig,
+    ServerConfig, SocketConfig, SpoolConfig, StoreConfig, StreamConfig, TimelineConfig,
+    VerifyDepth,
 };

@@ -146,10 +146,12 @@ mod tests {
                 "json",
                 "wan",
                 "lz4",
+                "zstd",
                 "role=web",
                 "10.0.0.0/8",
                 "/srv",
                 "https://a.example",
+                "http://a.example:3128",
             ]
             .into_iter()
             .map(|text| RawValue::Untyped(text.to_owned()))

@@ -5,6 +5,7 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use tidings_backup::{KeyError, SnapshotSecret};
 use tidings_text_file::{BYTE_ORDER_MARK, is_space, read_bytes, read_secret};
 
 use crate::config::exposure::{is_gossip_exposed, is_loopback, is_rpc_exposed};
@@ -65,6 +66,9 @@ pub enum SecretFileError {
         /// Characters without white space around them.
         chars: usize,
     },
+    /// The key for the archive's snapshots cannot be used.
+    #[error("cannot use archive.snapshot_key_file")]
+    SnapshotKey(#[from] KeyError),
     /// The file contains no encryption key.
     #[error(
         "the key in the file {} of serf.encrypt_key_file is invalid; create one with `tidings keygen`",
@@ -93,7 +97,15 @@ pub fn check_secret_files(config: &Config) -> Result<Vec<String>, SecretFileErro
     let mut warnings = read_serf_secrets(config)?.warnings;
     warnings.extend(read_peers_secrets(&config.peers)?.and_then(|file| file.warning));
     warnings.extend(source_warnings(config));
+    check_snapshot_key(config)?;
     Ok(warnings)
+}
+
+/// Checks `archive.snapshot_key_file`, which the leader reads again for each snapshot.
+pub(crate) fn check_snapshot_key(config: &Config) -> Result<(), SecretFileError> {
+    let path = config.archive.snapshot_key_file.as_deref();
+    path.map(SnapshotSecret::read).transpose()?;
+    Ok(())
 }
 
 /// The secrets in `peers.secret_file`, one a line.
@@ -204,7 +216,8 @@ pub(crate) fn read_secret_file(path: &Path) -> io::Result<SecretFile> {
     })
 }
 
-fn permission_warning(path: &Path, metadata: &Metadata) -> Option<String> {
+/// A sentence if every user of this machine can read the file.
+pub(crate) fn permission_warning(path: &Path, metadata: &Metadata) -> Option<String> {
     let mode = metadata.permissions().mode() & 0o777;
     (mode & 0o004 != 0).then(|| {
         format!(

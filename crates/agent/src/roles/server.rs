@@ -1,13 +1,16 @@
 use std::net::SocketAddr;
 use std::path::Path;
+use std::sync::Arc;
 
 use tidings_api::{ApiConfig, ApiServer, ApiShared};
+use tidings_bucket::StorageClient;
 use tidings_raft::{
     OpenError, PeersConfig, PeersLimits, PeersTls, Replica, TcpTransport, stored_node_id,
 };
 use tidings_timeline::Settings;
 use tokio::net::TcpListener;
 
+use crate::archive::open_archive;
 use crate::config::{Config, HttpConfig, PeersConfig as PeersSettings};
 use crate::credentials::certificates::peers_tls;
 use crate::error::StartError;
@@ -25,6 +28,7 @@ pub(crate) struct Server {
     replica: Replica,
     advertised: AdvertisedAddresses,
     tls: Option<PeersTls>,
+    archive: Option<Arc<StorageClient>>,
 }
 
 /// Binds the port for other servers.
@@ -54,7 +58,9 @@ impl Server {
         let node_id = stored_node_id(data_dir)
             .map_err(failed)?
             .unwrap_or(FIRST_NODE_ID);
-        let opened = Replica::open(wiring::replica_config(config, data_dir, node_id)).await;
+        let mut replica = wiring::replica_config(config, data_dir, node_id);
+        let archive = open_archive(config, &mut replica)?;
+        let opened = Replica::open(replica).await;
         Ok(Server {
             replica: opened.map_err(failed)?,
             advertised: AdvertisedAddresses {
@@ -62,6 +68,7 @@ impl Server {
                 http: with_scheme(&config.http, reachable_address(http)),
             },
             tls: None,
+            archive,
         })
     }
 
@@ -116,12 +123,14 @@ impl Server {
             join: known_servers.configured_peers(),
         };
         // A server of a cluster ignores this id: it has a random one.
-        let replica = wiring::replica_config(config, data_dir, FIRST_NODE_ID);
+        let mut replica = wiring::replica_config(config, data_dir, FIRST_NODE_ID);
+        let archive = open_archive(config, &mut replica)?;
         let opened = Replica::open_with_peers(replica, peers).await;
         Ok(Server {
             replica: opened.map_err(failed)?,
             advertised,
             tls,
+            archive,
         })
     }
 
@@ -132,6 +141,11 @@ impl Server {
     /// The timeline.
     pub(crate) fn replica(&self) -> &Replica {
         &self.replica
+    }
+
+    /// The client of the archive.
+    pub(crate) fn archive(&self) -> Option<&Arc<StorageClient>> {
+        self.archive.as_ref()
     }
 
     /// The addresses to send to other agents.
@@ -188,6 +202,10 @@ impl Server {
 
     pub(crate) async fn shutdown(&self) {
         self.replica.shutdown().await;
+        // The process cannot exit while a thread waits for the archive.
+        if let Some(archive) = &self.archive {
+            archive.close();
+        }
     }
 }
 

@@ -309,6 +309,8 @@ error_codes! {
         TooManyRequests = "too_many_requests",
     }
     500 {
+        /// An object of the archive is missing or damaged. The message names it.
+        ArchiveDamaged = "archive_damaged",
         /// The server cannot read or write its data.
         Disk = "disk",
         Internal = "internal",
@@ -335,6 +337,8 @@ error_codes! {
     503 {
         /// The token's permissions changed during the request.
         AccessChanged = "access_changed",
+        /// The answer needs an object of the archive, which this server cannot read now. The message names it.
+        ArchiveUnavailable = "archive_unavailable",
         /// This server does not have the index yet, and cannot check whether it exists.
         Behind = "behind",
         /// The server could not confirm that a change of the servers completed.

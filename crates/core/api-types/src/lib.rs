@@ -7,6 +7,7 @@
 //! that an older server does not send.
 
 pub mod access;
+pub mod archive;
 pub mod catalog;
 pub mod cluster;
 pub mod counters;

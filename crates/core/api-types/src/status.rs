@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tidings_event::Index;
 
+use crate::archive::ArchiveStatus;
 use crate::cluster::servers::ServerDetails;
 use crate::nullable::present;
 
@@ -79,6 +80,11 @@ impl AgentStatus {
     /// The address of the agent's Serf RPC, if it has one.
     pub fn serf_rpc_address(&self) -> Option<&str> {
         self.sections.get("Pool")?.get("Rpc")?.as_str()
+    }
+
+    /// The section `Archive`, which a server with an archive has.
+    pub fn archive(&self) -> Option<ArchiveStatus> {
+        ArchiveStatus::deserialize(self.sections.get(ArchiveStatus::SECTION)?).ok()
     }
 }
 
@@ -230,6 +236,9 @@ mod schema {
         /// Certificates that this agent presents: `http` and `peers`.
         #[serde(skip_serializing_if = "Option::is_none")]
         certificates: Option<Vec<Certificate>>,
+        /// Of a server with an archive: its state.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        archive: Option<crate::archive::ArchiveStatus>,
         /// Of a relay: its spool.
         #[serde(skip_serializing_if = "Option::is_none")]
         spool: Option<crate::openapi::Object>,

@@ -6,6 +6,7 @@
 use std::env;
 use std::ffi::OsStr;
 use std::process::Command;
+use std::sync::{Mutex, PoisonError};
 
 /// Prefix of the variables that contain settings of the agent, some of them with secrets.
 const PREFIX: &str = "TIDINGS_";
@@ -32,6 +33,15 @@ const CLIENT_TOKEN: &str = "TIDINGS_TOKEN";
 /// The directory in which systemd provides the credentials of the agent's unit.
 const CREDENTIALS_DIRECTORY: &str = "CREDENTIALS_DIRECTORY";
 
+/// The names that were passed to [`withhold`].
+static WITHHELD: Mutex<Vec<&str>> = Mutex::new(Vec::new());
+
+/// Marks further variables as meant for the agent alone, because it gets its own credentials from them.
+pub fn withhold(names: &[&'static str]) {
+    let mut withheld = WITHHELD.lock().unwrap_or_else(PoisonError::into_inner);
+    withheld.extend(names);
+}
+
 /// Removes the variables that are meant for the agent alone. Call this before adding variables to the command.
 pub fn remove_agent_variables(command: &mut Command) {
     for (name, _) in env::vars_os() {
@@ -45,7 +55,10 @@ fn is_for_agent(name: &OsStr) -> bool {
     let is_for_clients = CLIENT_VARIABLES.iter().any(|variable| name == *variable);
     match name.as_encoded_bytes().starts_with(PREFIX.as_bytes()) {
         true => !is_for_clients || name == CLIENT_TOKEN,
-        false => name == CREDENTIALS_DIRECTORY,
+        false => {
+            let withheld = WITHHELD.lock().unwrap_or_else(PoisonError::into_inner);
+            name == CREDENTIALS_DIRECTORY || withheld.iter().any(|variable| name == *variable)
+        }
     }
 }
 
@@ -70,5 +83,13 @@ mod tests {
         ] {
             assert_eq!(is_for_agent(OsStr::new(name)), expected, "{name}");
         }
+    }
+
+    #[test]
+    fn variable_is_passed_on_until_it_is_withheld() {
+        let name = "AWS_SECRET_ACCESS_KEY";
+        assert!(!is_for_agent(OsStr::new(name)));
+        withhold(&[name]);
+        assert!(is_for_agent(OsStr::new(name)));
     }
 }

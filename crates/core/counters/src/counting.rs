@@ -3,11 +3,12 @@ use std::time::{Duration, Instant, SystemTime};
 
 use tidings_access::access_records;
 use tidings_error_chain::error_chain;
-use tidings_event::{DigestFilter, FrameView, Index, Rules, Timestamp};
-use tidings_history::Limit;
+use tidings_event::{DigestFilter, Filter, FrameView, Index, Rules, Timestamp};
+use tidings_history::{Limit, Past, Question};
 use tidings_rare_warning::warn_rarely;
 use tidings_timeline::{Broker, CommandGroup, FrameBatch, HistoryError, RecordKind, StateView};
 
+use crate::archive_search::ArchiveSearch;
 use crate::event_totals::EventTotals;
 use crate::report::Report;
 use crate::running_counter::RunningCounter;
@@ -27,11 +28,11 @@ const CURRENT_FOR: Duration = Duration::from_secs(30);
 /// What is left to do after a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Progress {
-    /// Nothing.
+    /// Nothing, except searches of the archive.
     Done,
     /// Frames wait to be counted.
     Counting,
-    /// A counter still searches the history.
+    /// A counter still searches the local history.
     Searching,
     /// The history is unreadable, or counting has not begun.
     Failed,
@@ -55,6 +56,7 @@ pub(crate) struct Counting {
     rules: Rules,
     /// The records that `counters` reflect.
     records: Option<(RecordKind, [RecordKind; 4])>,
+    in_archive: ArchiveSearch,
 }
 
 impl Default for Counting {
@@ -76,6 +78,7 @@ impl Counting {
             groups_left: ALL_GROUPS_MAX,
             rules: Rules::default(),
             records: None,
+            in_archive: ArchiveSearch::default(),
         }
     }
 
@@ -119,13 +122,24 @@ impl Counting {
         if progress != Progress::Done {
             return progress;
         }
+        let past = source.past();
+        // Local frames come first. Only one counter at a time searches the archive.
+        let order = |it: &RunningCounter| {
+            (
+                it.searches_archive(&past),
+                !it.waits_for_archive(),
+                it.search_turns(),
+            )
+        };
         let searching = self.counters.iter_mut();
         let searching = searching.filter(|it| it.search_turns().is_some());
-        if let Some(counter) = searching.min_by_key(|it| it.search_turns()) {
+        if let Some(counter) = searching.min_by_key(|it| order(it)) {
             let limit = Limit::new(STEP_TIME_MAX);
-            counter.search(&source.past(), &limit, now, &mut self.groups_left);
+            counter.search(&past, &limit, now, &mut self.groups_left);
         }
-        match self.is_searching() {
+        let searches_locally =
+            |it: &RunningCounter| it.search_turns().is_some() && !it.searches_archive(&past);
+        match self.counters.iter().any(searches_locally) {
             true => Progress::Searching,
             false => Progress::Done,
         }
@@ -247,7 +261,11 @@ impl Counting {
 
     fn count_from_disk(&mut self, broker: &Broker, view: &StateView, now: Timestamp) {
         let from = self.position.next();
-        let error = match broker.history().read(from, READ_BYTES, &DigestFilter::All) {
+        let history = broker.history();
+        if (history.oldest()..history.oldest_local()).contains(&from) {
+            return self.count_from_archive(&Past::new(history), view, now);
+        }
+        let error = match history.read(from, READ_BYTES, &DigestFilter::All) {
             Ok(read) => {
                 let mut start = 0;
                 for end in memchr::memchr_iter(b'\n', &read.bytes) {
@@ -264,7 +282,7 @@ impl Counting {
         let skipped_to = match &error {
             HistoryError::Gap { oldest } => oldest.previous(),
             HistoryError::Damaged { index, .. } => from.max(*index),
-            HistoryError::Read { .. } => self.position,
+            HistoryError::Read { .. } | HistoryError::Archive { .. } => self.position,
         };
         let skipped_to = skipped_to.clamp(self.position, view.index);
         // Frames from before the start would not have counted.
@@ -277,6 +295,30 @@ impl Counting {
         if skipped_to > counted_from || !matches!(error, HistoryError::Gap { .. }) {
             let error = error_chain(&error);
             warn_rarely!((), error, "cannot read frames to count their events");
+        }
+    }
+
+    /// Counts frames that have left this server's disk, without waiting for the archive.
+    fn count_from_archive(&mut self, past: &Past, view: &StateView, now: Timestamp) {
+        let last = past.history().oldest_local().previous().min(view.index);
+        // The archive had these frames before this server joined its cluster, so they are not new.
+        let last_old = last.min(self.joined.unwrap_or_default());
+        if self.position < last_old {
+            self.position = last_old;
+            return (self.counters.iter_mut()).for_each(|it| it.reload_checkpoint(view));
+        }
+        let question = Question {
+            frames: self.position.next()..last.next(),
+            ..Question::new(Filter::everything())
+        };
+        // The reader of the archive logs a failure, and the next poll repeats the read.
+        if let Some(Ok(page)) = self.in_archive.poll(past, question)
+            && page.searched.frames.start == self.position.next()
+        {
+            for line in &page.lines {
+                self.count_line(line, now);
+                self.position = self.position.next();
+            }
         }
     }
 

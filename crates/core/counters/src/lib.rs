@@ -12,6 +12,7 @@
 //! Every server counts for itself, from zero at its start, as Prometheus expects. [`Counters`] polls the broker in large
 //! batches, so publishing neither wakes it for each frame nor waits for it.
 
+mod archive_search;
 mod checkpoint;
 mod counters;
 mod counting;

@@ -4,12 +4,13 @@ use std::time::{Duration, Instant};
 
 use tidings_access::{Grants, Owner, SENSITIVE_TOPICS};
 use tidings_error_chain::error_chain;
-use tidings_event::{EventView, Filter, Index, Rules, Timestamp, Visibility};
+use tidings_event::{EventView, Filter, FrameView, Index, Rules, Timestamp, Visibility};
 use tidings_history::{Limit, Order, Past, Question};
 use tidings_rare_warning::warn_rarely;
 use tidings_timeline::{CommandGroup, HistoryError, RecordChange, StateView};
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::archive_search::ArchiveSearch;
 use crate::checkpoint::Checkpoint;
 use crate::definition::CompiledDefinition;
 use crate::labels::label_value;
@@ -21,6 +22,8 @@ use crate::tally::{Match, Tally};
 const SEARCH_EVENTS_MAX: usize = 1_000;
 /// The same for a counter with groups or objects, which needs the last event of each.
 const GROUP_SEARCH_EVENTS_MAX: usize = 100_000;
+/// It goes back this far in the archive, which finds a monthly event. Without a limit, each server would download years.
+const ARCHIVE_SEARCH_DAYS_MAX: i64 = 35;
 
 /// Minimum time between two checkpoints of a counter.
 const CHECKPOINT_INTERVAL_MIN: Duration = Duration::from_secs(1);
@@ -53,6 +56,13 @@ struct Search {
     frames: Range<Index>,
     events_left: usize,
     turns: u32,
+    in_archive: ArchiveSearch,
+}
+
+/// Whether the newest of these frames is only in the archive.
+fn is_archived(frames: &Range<Index>, past: &Past) -> bool {
+    let history = past.history();
+    (history.oldest()..history.oldest_local()).contains(&frames.end.previous())
 }
 
 /// The events that a counter may see.
@@ -110,6 +120,7 @@ impl RunningCounter {
                 false => GROUP_SEARCH_EVENTS_MAX,
             },
             turns: 0,
+            in_archive: ArchiveSearch::default(),
         });
         RunningCounter {
             written: unmerged.as_ref().map(|it| (0, it.index)),
@@ -168,18 +179,28 @@ impl RunningCounter {
         self.search.as_ref().map(|search| search.turns)
     }
 
+    /// Whether only archived frames are left to search.
+    pub fn searches_archive(&self, past: &Past) -> bool {
+        (self.search.as_ref()).is_some_and(|it| is_archived(&it.frames, past))
+    }
+
+    /// Whether a thread searches the archive for this counter.
+    pub fn waits_for_archive(&self) -> bool {
+        (self.search.as_ref()).is_some_and(|it| it.in_archive.is_running())
+    }
+
     /// Continues the search of the history, newest events first, until the limit is reached.
     pub fn search(&mut self, past: &Past, limit: &Limit, now: Timestamp, groups_left: &mut usize) {
         let (Some(search), Ok(compiled)) = (&mut self.search, &self.compiled) else {
             return;
         };
         search.turns += 1;
-        let question = Question {
+        let mut question = Question {
             frames: search.frames.clone(),
             order: Order::NewestFirst,
             ..Question::new(compiled.filter.clone())
         };
-        let searched = past.scan(&question, limit, |event| {
+        let mut add = |event: &EventView<'_>| {
             let found = to_match(compiled, event, false, now);
             self.tally.add(found, groups_left);
             search.events_left = search.events_left.saturating_sub(1);
@@ -187,7 +208,36 @@ impl RunningCounter {
                 0 => ControlFlow::Break(()),
                 _ => ControlFlow::Continue(()),
             }
-        });
+        };
+        let searched = if is_archived(&question.frames, past) {
+            let since = now.as_unix_micros() - ARCHIVE_SEARCH_DAYS_MAX * 86_400_000_000;
+            let first = past
+                .history()
+                .recorded_since(Timestamp::from_unix_micros(since));
+            question.frames.start = question.frames.start.max(first);
+            let Some(page) = search.in_archive.poll(past, question) else {
+                return;
+            };
+            page.map(|page| {
+                // The lines have only matching events.
+                for frame in page
+                    .lines
+                    .iter()
+                    .rev()
+                    .flat_map(|it| FrameView::parse_stored(it))
+                {
+                    let _ = frame.events().iter().rev().try_for_each(&mut add);
+                }
+                page.searched
+            })
+        } else {
+            question.frames.start = question.frames.start.max(past.history().oldest_local());
+            past.scan(&question, limit, add).map(|mut searched| {
+                searched.is_complete &=
+                    searched.frames.start <= search.frames.start.max(searched.oldest);
+                searched
+            })
+        };
         let end = &mut search.frames.end;
         match searched {
             Ok(searched) if searched.is_complete => *end = Index::ZERO,
@@ -264,7 +314,9 @@ impl RunningCounter {
             stored: self.stored.clone(),
             owner: self.owner.clone(),
             problem: self.compiled.as_ref().err().cloned(),
-            is_searching: self.search.is_some() || self.unmerged.is_some(),
+            // The search retries a lost object, but must not keep the counter's alert from firing.
+            is_searching: (self.search.as_ref()).is_some_and(|it| !it.in_archive.has_lost_object())
+                || self.unmerged.is_some(),
             count: self.tally.count,
             overflow: self.tally.overflow,
             is_full: self.tally.is_full,

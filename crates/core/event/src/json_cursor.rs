@@ -108,6 +108,18 @@ pub fn fields_of(json: &str) -> impl Iterator<Item = (Cow<'_, str>, &str)> {
     std::iter::from_fn(move || Some((is_object.then(|| cursor.next_name())??, cursor.value())))
 }
 
+/// The rest of the text, from the value of an object's first field with this name on. The value is not read, so
+/// [`fields_of`] and [`items_of`] can descend into a large one at no cost.
+pub fn text_from_field<'a>(json: &'a str, name: &str) -> Option<&'a str> {
+    let mut cursor = JsonCursor::new(json);
+    cursor.enter(b'{').then_some(())?;
+    while cursor.next_name()? != name {
+        cursor.value();
+    }
+    cursor.peek()?;
+    Some(cursor.rest())
+}
+
 /// The texts of a list's items; none for other values.
 pub fn items_of(json: &str) -> impl Iterator<Item = &str> {
     let mut cursor = JsonCursor::new(json);
@@ -191,6 +203,18 @@ pub(crate) mod tests {
         fn cursor_reads_the_same_as_a_decoder(value in value()) {
             prop_assert_eq!(&decode(&format!("{value}")), &value);
             prop_assert_eq!(&decode(&format!("{value:#}")), &value);
+        }
+
+        #[test]
+        fn text_from_a_field_has_the_fields_and_items_of_its_value(value in value(), name in "[ab]?") {
+            for json in [format!("{value}"), format!("{value:#}")] {
+                let whole = fields_of(&json).find(|(it, _)| *it == name).map(|(_, it)| it);
+                let rest = text_from_field(&json, &name);
+                prop_assert_eq!(rest.is_some(), whole.is_some());
+                let (rest, whole) = (rest.unwrap_or_default(), whole.unwrap_or_default());
+                prop_assert!(rest.starts_with(whole));
+                prop_assert!(fields_of(rest).eq(fields_of(whole)) && items_of(rest).eq(items_of(whole)));
+            }
         }
 
         #[test]

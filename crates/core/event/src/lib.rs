@@ -56,7 +56,7 @@ pub use frame_view::{EventView, FrameError, FrameView};
 pub use group_field::{GroupField, GroupFieldError};
 pub use id_mark::IdMark;
 pub use index::Index;
-pub use json_cursor::{fields_of, items_of, string_of};
+pub use json_cursor::{fields_of, items_of, string_of, text_from_field};
 pub use json_text::{push_json_string, push_minified};
 pub use limits::Limits;
 pub use link_template::{LinkError, LinkTemplate};

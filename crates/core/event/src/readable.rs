@@ -69,21 +69,18 @@ fn may_be_unreadable(json: &[u8]) -> bool {
         .any(|block| block.iter().all(|&byte| is_of_number(byte)));
     let may_have_surrogate =
         || memchr::memchr_iter(b'\\', json).any(|at| surrogate(&json[at..]).is_some());
-    let has_long_exponent = || {
-        memchr::memchr2_iter(b'e', b'E', json)
-            .any(|at| at > 0 && json[at - 1].is_ascii_digit() && has_long_exponent(&json[at + 1..]))
-    };
-    has_long_number || may_have_surrogate() || (may_have_long_exponent(json) && has_long_exponent())
+    has_long_number || may_have_surrogate() || may_have_long_exponent(json)
 }
 
-/// Whether an `e` may belong to an exponent of three digits. Most texts have many that do not, so this looks at whole
-/// blocks instead of at each `e`.
+/// Whether a number may have an exponent of three digits. Most texts have many `e`, so this rules out whole blocks
+/// before it looks at one.
 fn may_have_long_exponent(json: &[u8]) -> bool {
     /// Bytes at which an exponent can begin, and those around them that the check looks at.
     const BLOCK: usize = 32;
     const AROUND: usize = 4;
+    let is_in = |mut range: Range<usize>| range.any(|at| is_long_exponent(&json[at..]));
     let Some(last) = json.len().checked_sub(BLOCK + AROUND) else {
-        return true;
+        return is_in(0..json.len());
     };
     // The last block overlaps the one before.
     let mut starts = (0..last).step_by(BLOCK).chain([last]);
@@ -93,20 +90,24 @@ fn may_have_long_exponent(json: &[u8]) -> bool {
         };
         let is_digit = |at: usize| block[at].wrapping_sub(b'0') < 10;
         // The compiler turns this into few instructions only without an early exit. The third byte is a digit or a sign.
-        (0..BLOCK).fold(false, |found, at| {
+        let has_candidate = (0..BLOCK).fold(false, |found, at| {
             let is_e = block[at + 1] | 0x20 == b'e';
             found | (is_digit(at) & is_e & is_digit(at + 3) & is_digit(at + 4))
-        })
+        });
+        has_candidate && is_in(start..start + BLOCK)
     })
 }
 
-/// Whether an exponent of three or more digits begins here, after its `e`.
-fn has_long_exponent(rest: &[u8]) -> bool {
-    let digits = match rest {
-        [b'+' | b'-', digits @ ..] => digits,
-        digits => digits,
+/// Whether a digit and an exponent of three or more digits begin here, and end a value. In UUIDs and hexadecimal
+/// digests, which most payloads have, a letter, a hyphen or a quote follows them.
+fn is_long_exponent(rest: &[u8]) -> bool {
+    let ([b'0'..=b'9', b'e' | b'E', b'+' | b'-', rest @ ..]
+    | [b'0'..=b'9', b'e' | b'E', rest @ ..]) = rest
+    else {
+        return false;
     };
-    matches!(digits, [a, b, c, ..] if [a, b, c].iter().all(|digit| digit.is_ascii_digit()))
+    let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
+    digits >= 3 && matches!(rest.get(digits), None | Some(b',' | b'}' | b']' | ..=b' '))
 }
 
 fn is_of_number(byte: u8) -> bool {
@@ -295,7 +296,24 @@ mod tests {
         }
     }
 
+    #[test]
+    fn hexadecimal_texts_need_no_closer_look() {
+        let json = r#"{"uid":"0b7e3105-2c4d-4e80-8f55-000000001e999","digest":"91e234af"}"#;
+        assert!(!may_be_unreadable(json.as_bytes()));
+    }
+
     proptest! {
+        #[test]
+        fn quick_check_misses_nothing_that_the_search_finds(
+            values in proptest::collection::vec(r#"[ \n]?([1-9]([eE][+-]?[0-9]{1,4})?|"[0-9e, ]{0,40}")[ \t\r]?"#, 1..5),
+        ) {
+            let (list, object) = (values.join(","), values.join(",\"a\":"));
+            for json in [format!("[{list}]"), format!("{{\"a\":{object}}}"), values[0].clone()] {
+                let is_found = Search::new(json.as_bytes()).next().is_some();
+                prop_assert_eq!(check_readable(&json).is_err(), is_found, "{}", json);
+            }
+        }
+
         /// Whatever serde accepts stays as it is, and it accepts everything else afterwards.
         #[test]
         fn mended_json_is_readable(

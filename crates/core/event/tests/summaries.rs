@@ -316,7 +316,7 @@ fn search_finds_the_words_of_a_registered_sentence() {
 #[test]
 fn fingerprint_changes_with_the_rules_of_its_type() {
     let [warning, error] = ["warning", "error"].map(|it| registered(&json!({ "severity": it })));
-    let of = |rules: &Rules, r#type| rules.fingerprint("Backup", r#type);
+    let of = |rules: &Rules, r#type| rules.fingerprint("api", "Backup", r#type);
     assert_ne!(of(&warning, "Done"), of(&error, "Done"));
     assert_ne!(of(&warning, "Done"), of(Rules::built_in(), "Done"));
     assert_eq!(of(&warning, "Begun"), of(Rules::built_in(), "Begun"));
@@ -325,6 +325,17 @@ fn fingerprint_changes_with_the_rules_of_its_type() {
         of(&registered(&json!({ "severity": "error" })), "Done")
     );
     assert_ne!(warning.id(), error.id());
+    assert_ne!(warning.version(), error.version());
+}
+
+#[test]
+fn rules_report_the_words_that_they_add_to_events() {
+    for field in ["title", "subject", "node"] {
+        let rules = registered(&json!({ field: "Nightly {Name}" }));
+        assert!(rules.may_add_word("api", "Backup", "Done", "night"));
+        assert!(!rules.may_add_word("api", "Backup", "Done", "quokka"));
+        assert!(!rules.may_add_word("api", "Backup", "Begun", "night"));
+    }
 }
 
 #[test]

@@ -3,6 +3,7 @@
 //! A low priority is not enough: the kernel lets a thread finish its time slice, which is longer than a publisher's
 //! request. So long questions also take turns on all cores but one.
 
+use std::cell::Cell;
 use std::sync::LazyLock;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -78,9 +79,14 @@ impl Turn {
         time >= FOREGROUND_TIME || (time >= FOREGROUND_TIME_UNDER_LOAD && TURNS.are_all_taken())
     }
 
-    /// Lowers the priority of the calling thread, and waits for its first turn.
+    /// Lowers the priority of the calling thread, once, and waits for a turn.
     pub(crate) fn take_first() -> Turn {
-        lower_priority(QUESTION_NICENESS);
+        thread_local! {
+            static IS_LOWERED: Cell<bool> = const { Cell::new(false) };
+        }
+        if !IS_LOWERED.replace(true) {
+            lower_priority(QUESTION_NICENESS);
+        }
         TURNS.acquire();
         Turn {
             began: Instant::now(),

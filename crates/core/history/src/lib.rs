@@ -9,6 +9,7 @@
 //! usable index is read as a whole, with the same result. Every question has a [`Limit`], and reports which frames it
 //! has [`Searched`], so that the next request can continue. All calls block.
 
+mod archived_indexes;
 mod background;
 mod count;
 mod diff;

@@ -80,6 +80,13 @@ impl Limit {
         }
     }
 
+    /// Lets other long questions run while this one waits for the archive. It takes a turn again after the read.
+    pub fn release_turn(&self) {
+        if let Some(turn) = &self.turn {
+            *turn.lock() = None;
+        }
+    }
+
     /// Lets other threads run if the question is long. Called between reads.
     pub(crate) fn yield_if_long(&self) {
         let Some(turn) = &self.turn else { return };

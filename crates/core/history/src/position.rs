@@ -41,7 +41,7 @@ pub(crate) fn first_at(
     let mut step = 1;
     while low < high {
         let back = high.saturating_sub(step).max(low);
-        if time_near(history, Index(back))? < time {
+        if is_older(history, Index(back), time)? {
             low = back + 1;
             break;
         }
@@ -50,11 +50,14 @@ pub(crate) fn first_at(
     }
     while low < high {
         let middle = low + (high - low) / 2;
-        if time_near(history, Index(middle))? < time {
+        if is_older(history, Index(middle), time)? {
             low = middle + 1;
         } else {
             high = middle;
         }
+    }
+    if is_older_by_catalog(history, Index(low), time).is_some() {
+        return Ok(Index(low));
     }
     // The median of neighbours may have led to a frame that is slightly too old.
     let bytes = history
@@ -74,11 +77,30 @@ fn first_after_imported(
 ) -> Result<Index, HistoryError> {
     let probe = |number| Index(from.get() + (to.get() - from.get()) * number / SCAN_PROBES);
     for number in (1..SCAN_PROBES).rev() {
-        if time_near(history, probe(number))? < time {
+        if is_older(history, probe(number), time)? {
             return first_at(history, time, probe(number), probe(number + 1));
         }
     }
     Ok(from)
+}
+
+/// Whether the frames from this one on are mostly older than `time`.
+fn is_older(
+    history: &dyn HistoryReader,
+    index: Index,
+    time: Timestamp,
+) -> Result<bool, HistoryError> {
+    match is_older_by_catalog(history, index, time) {
+        Some(is_older) => Ok(is_older),
+        None => Ok(time_near(history, index)? < time),
+    }
+}
+
+/// The same without a request, for a frame of an archived segment whose events are all on one side of `time`.
+fn is_older_by_catalog(history: &dyn HistoryReader, index: Index, time: Timestamp) -> Option<bool> {
+    let times = history.archived_segment(index)?.event_times;
+    let is_older = *times.end() < time;
+    (is_older || *times.start() >= time).then_some(is_older)
 }
 
 /// The median time of this frame and the following ones.

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use tidings_event::{Condition, DigestFilter, Index, make_readable};
 use tidings_timeline::{HistoryError, HistoryReader};
 
+use crate::archived_indexes::{IndexLoader, LoadSections, has_times};
 use crate::index::{Indexes, PartReader, Parts, Plan};
 use crate::limit::Limit;
 use crate::lines::{index_of, split_lines};
@@ -92,6 +93,12 @@ impl<'a> Walk<'a> {
         self
     }
 
+    /// Lets the keys of [`narrowed`](Self::narrowed) also stand for the keys of relations.
+    pub(crate) fn with_relations(mut self) -> Walk<'a> {
+        self.plan.has_relations = true;
+        self
+    }
+
     pub(crate) fn plan(&self) -> &Plan<'a> {
         &self.plan
     }
@@ -108,7 +115,11 @@ impl<'a> Walk<'a> {
     /// Passes all lines that may have matching events to `each`.
     pub(crate) fn read_lines(self, each: EachLine<'_>) -> Result<Searched, HistoryError> {
         let has_everything = self.question.has_all_times() && self.plan.has_everything();
-        self.run(|walk, region| {
+        let load = |part: &PartReader<'_>, plan: &Plan<'_>, frames: &Range<Index>| {
+            let _ = part.select(plan, frames);
+        };
+        let load: LoadSections<'_> = &load;
+        self.run((!has_everything).then_some(load), |walk, region| {
             let part = region.part.as_ref().filter(|_| !has_everything);
             match part.and_then(|part| part.possible_frames(&walk.plan, &region.frames).ok()) {
                 Some(frames) => walk.read_listed(region, frames, each),
@@ -117,15 +128,23 @@ impl<'a> Walk<'a> {
         })
     }
 
-    /// Calls `visit` for each region, until the walk is stopped or its limit is reached.
+    /// Calls `visit` for each region, until the walk is stopped or its limit is reached. Without `load`, regions in the
+    /// archive have no index.
     pub(crate) fn run(
         mut self,
+        load: Option<LoadSections<'_>>,
         mut visit: impl FnMut(&mut Walk<'a>, &Region<'a>) -> Result<(), HistoryError>,
     ) -> Result<Searched, HistoryError> {
+        let (history, order) = (self.history, self.question.order);
+        let mut loader = (self.indexes.zip(load))
+            .map(|(indexes, load)| IndexLoader::new(history, indexes, load, order));
         while !self.rest.is_empty() && self.may_continue() {
-            let region = self.next_region();
-            self.searched_bytes += region.part.as_ref().map_or(0, |_| PART_COST_BYTES);
-            match visit(&mut self, &region) {
+            let visited = self.next_region(loader.as_mut()).and_then(|region| {
+                let Some(region) = region else { return Ok(()) };
+                self.searched_bytes += region.part.as_ref().map_or(0, |_| PART_COST_BYTES);
+                visit(&mut self, &region)
+            });
+            match visited {
                 Err(HistoryError::Gap { oldest }) => self.skip_gap(oldest),
                 result => result?,
             }
@@ -149,6 +168,9 @@ impl<'a> Walk<'a> {
         region: &Region<'_>,
         each: EachLine<'_>,
     ) -> Result<(), HistoryError> {
+        if let Some(error) = region.part.as_ref().and_then(PartReader::archive_failure) {
+            return Err(error.clone());
+        }
         let frames = &region.frames;
         while self.rest.start < frames.end && self.rest.end > frames.start && self.may_continue() {
             let (bytes_max, digests) = (self.next_read_bytes(), &self.digests);
@@ -197,17 +219,46 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// The frames at the walk's position that have the same index, or none.
-    fn next_region(&self) -> Region<'a> {
+    /// The frames at the walk's position that have the same index, or none. Skips an archived segment without the
+    /// question's times instead, which needs no request.
+    fn next_region(
+        &mut self,
+        loader: Option<&mut IndexLoader<'_>>,
+    ) -> Result<Option<Region<'a>>, HistoryError> {
         let frame = match self.question.order {
             Order::OldestFirst => self.rest.start,
             Order::NewestFirst => self.rest.end.previous(),
         };
-        let (frames, part) = self.parts.around(frame);
-        Region {
-            frames: frames.start.max(self.rest.start)..frames.end.min(self.rest.end),
-            part: (self.indexes.zip(part)).map(|(indexes, part)| indexes.reader(part)),
-        }
+        let (tier, parts) = match (
+            self.history.archived_segment(frame),
+            self.indexes.zip(loader),
+        ) {
+            (None, _) => {
+                let first = self.history.oldest_local().min(frame);
+                (first..self.rest.end, self.parts.clone())
+            }
+            (Some(segment), _) if !has_times(&segment, &self.plan) => {
+                self.finish(&intersection(&segment.frames, &self.rest));
+                return Ok(None);
+            }
+            (Some(segment), Some((indexes, loader))) => {
+                // A walk that ends with this region needs no other index.
+                let frames = match self.limit.ends_search(self.searched_bytes) {
+                    true => intersection(&segment.frames, &self.rest),
+                    false => self.rest.clone(),
+                };
+                loader.load_from(&segment, &self.plan, &frames)?;
+                let parts = indexes.archived_parts(&segment, self.history)?;
+                (segment.frames, parts)
+            }
+            (Some(segment), None) => (segment.frames, Parts::default()),
+        };
+        let (frames, part) = parts.around(frame);
+        let history = self.history;
+        Ok(Some(Region {
+            frames: intersection(&intersection(&frames, &tier), &self.rest),
+            part: (self.indexes.zip(part)).map(|(indexes, part)| indexes.reader(part, history)),
+        }))
     }
 
     /// Passes on the lines that belong to `frames`.
@@ -266,4 +317,8 @@ impl<'a> Walk<'a> {
         self.read_bytes = (2 * self.read_bytes).min(READ_BYTES_MAX);
         self.read_bytes
     }
+}
+
+fn intersection(a: &Range<Index>, b: &Range<Index>) -> Range<Index> {
+    a.start.max(b.start)..a.end.min(b.end)
 }

@@ -1,5 +1,6 @@
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
+use tidings_archive::ArchiveConfig;
 use tidings_event::Timestamp;
 use tidings_timeline::{BrokerConfig, Settings};
 
@@ -41,6 +42,11 @@ pub struct ReplicaConfig {
     pub broker: BrokerConfig,
     /// Which parts of the history are verified at start.
     pub verify: VerifyHistory,
+    /// Where sealed segments go. With an archive, the timeline's retention settings limit only the local files.
+    pub archive: Option<ArchiveConfig>,
+    /// The location of an archive that the timeline should give up, when this server is the leader and has no
+    /// `archive`. The timeline then begins after the archived frames. The objects stay in the bucket.
+    pub detach_archive: Option<String>,
     /// The clock. Tests and simulations pass their own.
     pub clock: Clock,
 }
@@ -62,6 +68,8 @@ impl ReplicaConfig {
             disk: DiskLimits::default(),
             broker: BrokerConfig::default(),
             verify: VerifyHistory::default(),
+            archive: None,
+            detach_archive: None,
             clock: Arc::new(clock),
         }
     }
@@ -210,6 +218,10 @@ pub struct DiskLimits {
     pub log_segment_bytes: u64,
     /// Whether large entries are compressed on disk.
     pub log_compression: LogCompression,
+    /// Whether older segments of the history are compressed.
+    pub history_compression: HistoryCompression,
+    /// Size of the newest lines of the history, which stay plain.
+    pub plain_history_bytes: u64,
     /// Entries before a snapshot that stay in the log of a server without peers.
     pub log_entries_kept: u64,
     /// The same for a server with peers. A server that needs older entries receives the snapshot and the
@@ -227,11 +239,26 @@ impl Default for DiskLimits {
             snapshot_log_bytes: 256 * MIB as u64,
             log_segment_bytes: 64 * MIB as u64,
             log_compression: LogCompression::default(),
+            history_compression: HistoryCompression::default(),
+            plain_history_bytes: 2_048 * MIB as u64,
             log_entries_kept: 64,
             log_entries_kept_for_peers: 4096,
             retention_interval: Duration::from_secs(10),
         }
     }
+}
+
+/// Whether a server compresses the older segments of its history. That needs data format 3; other servers are not
+/// affected.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum HistoryCompression {
+    /// Compresses in a directory of format 3. A new directory gets that format, unless downgrades are allowed.
+    #[default]
+    Auto,
+    /// Compresses, and changes the data format if necessary.
+    Zstd,
+    /// Compresses no further segments, and keeps the data format.
+    None,
 }
 
 /// Whether a server compresses its log. That needs data format 2; other servers are not affected.

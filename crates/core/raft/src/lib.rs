@@ -20,7 +20,7 @@
 //! The proposer, the engine and the state machine run as tasks on the caller's runtime, so that a single
 //! event needs no thread switch between queue, disk and response.
 
-mod archive;
+mod archiving;
 mod config;
 mod data_dir;
 mod engine;
@@ -32,20 +32,16 @@ mod proposing;
 mod read_only;
 mod recovery;
 mod replica;
+mod snapshot_file;
 mod status;
 mod storage;
 #[cfg(test)]
 mod store_suite;
 mod transport;
 
-pub use archive::{
-    RestoreScope, Restored, SaveHistory, SnapshotFileError, SnapshotInfo,
-    create_cluster_from_snapshot, snapshot_inspect, snapshot_inspect_state,
-    snapshot_with_changed_records, snapshot_without_history,
-};
 pub use config::{
-    Clock, DiskLimits, LogCompression, PeersConfig, PeersLimits, QueueLimits, ReplicaConfig,
-    VerifyHistory,
+    Clock, DiskLimits, HistoryCompression, LogCompression, PeersConfig, PeersLimits, QueueLimits,
+    ReplicaConfig, VerifyHistory,
 };
 pub use data_dir::identity::stored_node_id;
 pub use data_dir::rebuild::{SetAside, set_aside};
@@ -59,6 +55,13 @@ pub use read_only::{DirectoryLock, ReadOnlyTimeline};
 pub use recovery::{FormerServer, Recovered, Recovery, RecoveryError};
 pub use replica::Replica;
 pub use replica::members::{ChangeError, ReadError};
-pub use status::{Member, MemberRole, PeersStatus, ReplicaStatus, Role, WaitsFor};
+pub use snapshot_file::{
+    RestoreScope, Restored, SaveHistory, SavedState, SnapshotFileError, SnapshotInfo,
+    create_cluster_from_snapshot, create_cluster_inspecting_state, snapshot_inspect,
+    snapshot_inspect_state, snapshot_with_changed_records, snapshot_without_history,
+};
+pub use status::{
+    CompressionStatus, Member, MemberRole, PeersStatus, ReplicaStatus, Role, WaitsFor,
+};
 pub use transport::stream::{PeerStream, TcpTransport, Transport};
 pub use transport::tls::{PeersTls, TlsError};

@@ -1,5 +1,6 @@
 use std::sync::Arc;
 
+use tidings_archive::{ArchiveReader, Catalog, ReaderConfig, TieredHistory};
 use tidings_event::{DigestFilter, Index};
 use tidings_platform::fs;
 use tidings_store::{HistoryFiles, ReadOnlyDir, StoreError};
@@ -95,7 +96,13 @@ impl ReadOnlyTimeline {
             ReadError::Open(error) => error,
         })?;
         let view = timeline.view();
-        let history = StoredHistory { files, newer };
+        // Without a cache, which would write to the disk.
+        let bucket = config.archive.as_ref().map(|it| it.bucket.clone());
+        let history = TieredHistory::new(
+            Arc::new(StoredHistory { files, newer }),
+            Arc::new(Catalog::of(&view)),
+            ArchiveReader::new(bucket, ReaderConfig::default()),
+        );
         let timeline = ReadOnlyTimeline {
             broker: Broker::new(Arc::new(history), view.index, config.broker.clone()),
             applied: watch::Sender::new(view.index),

@@ -184,7 +184,7 @@ impl Recovery {
         let Some(replaced) = view.timeline else {
             return Err(RecoveryError::NoTimeline { path });
         };
-        let complete = machine.shared().history.lock().check_oldest(view.oldest);
+        let complete = machine.shared().check_oldest();
         complete.map_err(store_error(&path))?;
 
         // The engine requires a vote that is not older than its last entry.

@@ -63,8 +63,10 @@ pub struct ReplicaStatus {
     pub frames_newest: Index,
     /// Number of history segments.
     pub history_segments: usize,
-    /// Size of the history.
+    /// Size of the history's lines on this server's disk.
     pub history_bytes: u64,
+    /// Compression of the history.
+    pub compression: CompressionStatus,
     /// Number of queued groups.
     pub queue_groups: usize,
     /// Size of the queued groups.
@@ -105,6 +107,25 @@ pub struct ReplicaStatus {
     pub waits_for: Option<WaitsFor>,
     /// Resources that other servers use here; `None` for a server without peers.
     pub peers: Option<PeersStatus>,
+}
+
+/// Compression of a server's history.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CompressionStatus {
+    /// Whether this server compresses older segments.
+    pub enabled: bool,
+    /// Number of compressed segments.
+    pub segments: usize,
+    /// Size of the lines of all local segments before compression.
+    pub plain_bytes: u64,
+    /// Number of segments that are old enough to be compressed, but are still plain.
+    pub backlog_segments: usize,
+    /// Why a segment could not be compressed; `None` once the compressor succeeds again.
+    pub failure: Option<String>,
+    /// Size of the lines that were read from plain segments.
+    pub read_plain_bytes: u64,
+    /// Size of the lines that were read from compressed segments.
+    pub read_compressed_bytes: u64,
 }
 
 /// Resources of a server that other servers use.

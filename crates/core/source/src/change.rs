@@ -219,7 +219,7 @@ impl<M: Model> Change<M> {
 /// Joins the added fields and the upstream's fields. `fields` is its payload without its opening brace.
 fn payload(marks: &[String], fields: &str) -> Option<Box<RawValue>> {
     let comma = if fields.starts_with('}') { "" } else { "," };
-    RawValue::from_string(format!("{}{comma}{fields}", marks.join(","))).ok()
+    RawValue::from_string([&marks.join(","), comma, fields].concat()).ok()
 }
 
 /// The upstream's fields of a stored payload, without its opening brace. An upstream's own field `Deleted` is removed

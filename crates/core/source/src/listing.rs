@@ -62,9 +62,8 @@ impl<M: Model> Listing<M> {
     /// The version of the list, if it proves that this object was deleted.
     pub(crate) fn deleted_at(&self, namespace: &str, key: &str) -> Option<&M::Version> {
         let version = self.namespaces.get(namespace);
-        let name = (namespace.to_owned(), key.to_owned());
-        let is_listed = self.objects.contains_key(&name)
-            || self.paged_names.contains(&hash_of_name(namespace, key));
+        let is_listed = self.paged_names.contains(&hash_of_name(namespace, key))
+            || (self.objects).contains_key(&(namespace.to_owned(), key.to_owned()));
         (version.or(self.all_namespaces.as_ref())).filter(|_| !is_listed)
     }
 }

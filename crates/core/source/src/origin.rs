@@ -24,7 +24,7 @@ impl<M: Model> Origin<M> {
     /// The origin of an entry. `None` if it is not from this source.
     pub(crate) fn of(entry: &Entry) -> Option<Origin<M>> {
         let line = entry.line();
-        let frame = FrameView::parse(&line).ok()?;
+        let frame = FrameView::parse_stored(&line).ok()?;
         Origin::of_event(frame.events().first()?)
     }
 

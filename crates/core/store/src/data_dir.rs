@@ -15,6 +15,14 @@ use crate::layout::{DiskName, HISTORY_FOLDER, RAFT_FOLDER, SNAPSHOT_FOLDER};
 const FORMAT: &str = "tidings data 1\n";
 /// The same, if the Raft log may contain compressed records.
 const FORMAT_WITH_COMPRESSION: &str = "tidings data 2\n";
+/// The same, if the history may also contain compressed segments, or begin in the archive.
+const FORMAT_WITH_COMPRESSED_HISTORY: &str = "tidings data 3\n";
+/// Each format allows everything that the ones before it allow.
+const FORMATS: [&str; 3] = [
+    FORMAT,
+    FORMAT_WITH_COMPRESSION,
+    FORMAT_WITH_COMPRESSED_HISTORY,
+];
 
 /// A data directory that only this process uses, until the value is dropped.
 ///
@@ -102,8 +110,7 @@ impl DataDir {
     ///
     /// [`StoreError::Io`].
     pub fn allows_compression(&self) -> Result<bool, StoreError> {
-        let found = disk::read_optional(&self.path.join(DiskName::Format.file_name()))?;
-        Ok(found.as_deref() == Some(FORMAT_WITH_COMPRESSION.as_bytes()))
+        has_format(&self.path, FORMAT_WITH_COMPRESSION)
     }
 
     /// Changes the format to the one that allows compressed records. From then on, versions that
@@ -113,11 +120,26 @@ impl DataDir {
     ///
     /// [`StoreError::Io`].
     pub fn allow_compression(&self) -> Result<(), StoreError> {
-        if self.allows_compression()? {
-            return Ok(());
-        }
-        let format = self.path.join(DiskName::Format.file_name());
-        disk::replace(&format, &[FORMAT_WITH_COMPRESSION.as_bytes()])
+        raise_format(&self.path, FORMAT_WITH_COMPRESSION)
+    }
+
+    /// Whether the format allows compressed segments in the history.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::Io`].
+    pub fn allows_compressed_history(&self) -> Result<bool, StoreError> {
+        has_format(&self.path, FORMAT_WITH_COMPRESSED_HISTORY)
+    }
+
+    /// Changes the format of the directory at `path`, which this process has locked, to the one that allows compressed
+    /// and archived segments. From then on, versions that cannot read them reject the directory.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::Io`].
+    pub fn allow_compressed_history(path: &Path) -> Result<(), StoreError> {
+        raise_format(path, FORMAT_WITH_COMPRESSED_HISTORY)
     }
 
     /// The directory itself.
@@ -179,15 +201,32 @@ fn lock_exclusively(file: &mut File, dir: &Path) -> Result<(), StoreError> {
     }
 }
 
+/// Whether a data directory has this format or a later one.
+fn has_format(dir: &Path, wanted: &str) -> Result<bool, StoreError> {
+    let found = disk::read_optional(&dir.join(DiskName::Format.file_name()))?;
+    let mut allowing = FORMATS.iter().skip_while(|format| **format != wanted);
+    Ok(allowing.any(|format| found.as_deref() == Some(format.as_bytes())))
+}
+
+fn raise_format(dir: &Path, format: &str) -> Result<(), StoreError> {
+    match has_format(dir, format)? {
+        true => Ok(()),
+        false => disk::replace(
+            &dir.join(DiskName::Format.file_name()),
+            &[format.as_bytes()],
+        ),
+    }
+}
+
 fn check_format(path: &Path, found: &[u8]) -> Result<(), StoreError> {
-    if found == FORMAT.as_bytes() || found == FORMAT_WITH_COMPRESSION.as_bytes() {
+    if FORMATS.iter().any(|format| found == format.as_bytes()) {
         return Ok(());
     }
     let shown = &found[..found.len().min(64)];
     Err(StoreError::Format {
         path: path.to_owned(),
         found: String::from_utf8_lossy(shown).trim_end().to_owned(),
-        expected: FORMAT_WITH_COMPRESSION.trim_end().to_owned(),
+        expected: FORMAT_WITH_COMPRESSED_HISTORY.trim_end().to_owned(),
     })
 }
 
@@ -218,9 +257,29 @@ mod tests {
     }
 
     #[test]
+    fn format_is_never_lowered() {
+        let dir = tempfile::tempdir().unwrap();
+        let data = DataDir::open(dir.path()).unwrap();
+        let allows = || {
+            (
+                data.allows_compression().unwrap(),
+                data.allows_compressed_history().unwrap(),
+            )
+        };
+        assert_eq!(allows(), (false, false));
+        data.allow_compression().unwrap();
+        assert_eq!(allows(), (true, false));
+        DataDir::allow_compressed_history(dir.path()).unwrap();
+        data.allow_compression().unwrap();
+        assert_eq!(allows(), (true, true));
+        let format = std::fs::read_to_string(dir.path().join("format")).unwrap();
+        assert_eq!(format, "tidings data 3\n");
+    }
+
+    #[test]
     fn unknown_format_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
-        std::fs::write(dir.path().join("format"), "tidings data 3\n").unwrap();
+        std::fs::write(dir.path().join("format"), "tidings data 4\n").unwrap();
         let error = DataDir::open(dir.path()).unwrap_err();
         assert!(matches!(error, StoreError::Format { .. }), "{error}");
     }

@@ -79,6 +79,17 @@ pub(crate) fn open_or_create(path: &Path) -> Result<File, StoreError> {
         .map_err(StoreError::io("open", path))
 }
 
+/// Creates or empties a file, and opens it for reading and writing.
+pub(crate) fn create(path: &Path) -> io::Result<File> {
+    OpenOptions::new()
+        .read(true)
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(FILE_MODE)
+        .open(path)
+}
+
 /// Opens an existing file for reading and writing.
 pub(crate) fn open_existing(path: &Path) -> Result<File, StoreError> {
     OpenOptions::new()
@@ -119,7 +130,7 @@ pub(crate) fn remove_large_file(path: &Path, step_bytes: u64) -> Result<(), Stor
 }
 
 /// The name of a file while it is written or removed. Unfinished files are removed at the next start.
-fn temporary_path(path: &Path) -> PathBuf {
+pub(crate) fn temporary_path(path: &Path) -> PathBuf {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(TEMPORARY_SUFFIX);
     path.with_file_name(name)
@@ -150,13 +161,7 @@ pub(crate) fn replace_with(
 ) -> Result<File, StoreError> {
     let temporary = temporary_path(path);
     let written = (|| -> io::Result<File> {
-        let file = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(FILE_MODE)
-            .open(&temporary)?;
+        let file = create(&temporary)?;
         write(&file)?;
         file.sync_all()?;
         Ok(file)

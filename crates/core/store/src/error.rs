@@ -89,6 +89,12 @@ pub enum StoreError {
         /// One past the last index in the log.
         end: u64,
     },
+    /// The history has no sealed segment for this work, for example because retention has just removed it.
+    #[error("the history has no suitable sealed segment that begins at frame {first}")]
+    NotSealed {
+        /// The first frame of the requested segment.
+        first: u64,
+    },
     /// A record, a file or a segment would be larger than its format allows.
     #[error("{what} of {bytes} bytes is over the limit of {limit} bytes")]
     TooLarge {

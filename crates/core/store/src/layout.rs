@@ -5,6 +5,7 @@
 //! <data>/format                            the version of all formats below, as one line of text
 //! <data>/history/{first:020}.ndjson        frames, exactly as subscribers receive them
 //! <data>/history/{first:020}.idx           offset, checksum and digest of each frame
+//! <data>/history/{first:020}.ndjson.zst    both of these, compressed; only in data format 3
 //! <data>/history/oldest                    the first frame of the oldest segment
 //! <data>/index/{first:020}.index           derived from a segment, for questions; belongs to `tidings-history`
 //! <data>/raft/{first:020}.log              records of the Raft log
@@ -33,6 +34,8 @@ pub(crate) enum DiskName {
     HistoryLines(u64),
     /// `history/{first:020}.idx`
     HistoryIndex(u64),
+    /// `history/{first:020}.ndjson.zst`
+    HistoryCompressed(u64),
     /// `history/oldest`
     HistoryOldest,
     /// `raft/{first:020}.log`
@@ -77,6 +80,7 @@ impl DiskName {
             Self::Format => "format".to_owned(),
             Self::HistoryLines(first) => format!("{first:020}.ndjson"),
             Self::HistoryIndex(first) => format!("{first:020}.idx"),
+            Self::HistoryCompressed(first) => format!("{first:020}.ndjson.zst"),
             Self::HistoryOldest => "oldest".to_owned(),
             Self::RaftSegment(first) => format!("{first:020}.log"),
             Self::RaftSpare(place) => format!("spare.{place}.log"),
@@ -119,6 +123,7 @@ impl DiskName {
         match suffix {
             "ndjson" => Some(Self::HistoryLines(number)),
             "idx" => Some(Self::HistoryIndex(number)),
+            "ndjson.zst" => Some(Self::HistoryCompressed(number)),
             "log" => Some(Self::RaftSegment(number)),
             "snap" => Some(Self::Snapshot(number)),
             "ndjson.part" => Some(Self::HistoryPart(number)),
@@ -139,6 +144,10 @@ mod tests {
             (DiskName::Format, "format"),
             (DiskName::HistoryLines(1), "00000000000000000001.ndjson"),
             (DiskName::HistoryIndex(7), "00000000000000000007.idx"),
+            (
+                DiskName::HistoryCompressed(7),
+                "00000000000000000007.ndjson.zst",
+            ),
             (DiskName::HistoryOldest, "oldest"),
             (DiskName::RaftSegment(0), "00000000000000000000.log"),
             (DiskName::RaftSpare(0), "spare.0.log"),

@@ -9,6 +9,9 @@
 //!   syncing; frames that a power failure loses are applied again from the Raft log.
 //! - [`SnapshotStore`] keeps the newest snapshots of the state machine.
 //!
+//! [`SegmentCompression`] replaces an older segment of the history by a compressed file. [`CompressedSegment`] reads
+//! that format from any [`ByteSource`], so also from the archive.
+//!
 //! [`IncomingSnapshot`] receives the files of another server, which replace all of this.
 //!
 //! [`ReadOnlyDir`] reads all of this on a disk that has no free space.
@@ -17,6 +20,7 @@
 //! damage: opening fails and changes nothing, and [`verify()`] reports what is wrong.
 
 mod checked_file;
+mod compressed;
 mod data_dir;
 mod disk;
 mod error;
@@ -25,21 +29,28 @@ pub mod fuzzing;
 mod history;
 mod incoming;
 mod layout;
+mod lru_cache;
 mod raft_log;
 mod read_only;
 mod snapshots;
 mod stored_state;
 mod verify;
 
+pub use self::compressed::{
+    ByteSource, CompressedSegment, FileSource, SectionId, SegmentCache, SegmentError,
+    compress_lines,
+};
 pub use self::data_dir::DataDir;
 pub use self::error::StoreError;
 pub use self::history::{
     History, HistoryConfig, HistoryFiles, HistoryReport, HistoryTruncation, PendingSeal,
-    PinnedHistory, SegmentDigest, SegmentInfo, UnsyncedFiles, VerifyOnStart,
+    PinnedHistory, ReadBytes, SegmentCompression, SegmentDigest, SegmentExport, SegmentInfo,
+    UnsyncedFiles, VerifyOnStart,
 };
 pub use self::incoming::{
     IncomingError, IncomingFile, IncomingSnapshot, MissingFile, OFFER_SEGMENTS_MAX, SnapshotOffer,
 };
+pub use self::lru_cache::LruCache;
 pub use self::raft_log::{
     AppendCallback, LogId, LogRecord, RaftLog, RaftLogConfig, RaftLogState, RaftLogStats, TornTail,
 };

@@ -13,7 +13,7 @@ use crate::disk;
 use crate::error::StoreError;
 use crate::history::recovery::recover_files;
 use crate::history::segments::{
-    SegmentFiles, check_follows, find_segments, has_valid_footer, history_too_short, open_sealed,
+    SegmentFiles, check_follows, find_segments, history_too_short, is_sealed, open_sealed,
 };
 use crate::history::{ActiveSegment, HistoryFiles, SealedSegment, SegmentTable, VerifyOnStart};
 use crate::incoming;
@@ -157,7 +157,7 @@ fn raft_segments(dir: &Path) -> Result<Vec<(u64, PathBuf)>, StoreError> {
 }
 
 fn open_segment(pair: &SegmentFiles) -> Result<Segment, StoreError> {
-    if has_valid_footer(pair) {
+    if is_sealed(pair) {
         return open_sealed(pair, VerifyOnStart::Tail).map(Segment::Sealed);
     }
     let (recovered, _) = recover_files(&pair.lines, &pair.index, pair.first)?;

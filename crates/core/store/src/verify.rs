@@ -1,12 +1,14 @@
 //! Checks all files of a data directory without changing them.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use tidings_event::Index;
 
 use tidings_platform::fs;
 
 use crate::checked_file::{self, Kind};
+use crate::compressed::CompressedSegment;
 use crate::data_dir::DataDir;
 use crate::disk;
 use crate::error::{StoreError, verify_help};
@@ -181,7 +183,8 @@ impl Verifier<'_> {
                 self.add_fault(&path, StoreError::missing(&path, what));
             }
             let newest = position + 1 == durable.len();
-            let count = if newest && (!leftover.is_empty() || !segments::has_valid_footer(pair)) {
+            let is_active = !leftover.is_empty() || !segments::is_sealed(pair);
+            let count = if newest && is_active && pair.compressed.is_none() {
                 self.active_segment(pair, durable_to, dir)
             } else {
                 self.sealed_segment(pair)
@@ -210,7 +213,7 @@ impl Verifier<'_> {
     /// faults in it are repairable.
     fn leftover_segment(&mut self, pair: &SegmentFiles, dir: &Path) {
         let known = self.report.faults.len();
-        let count = if segments::has_valid_footer(pair) {
+        let count = if segments::is_sealed(pair) {
             self.sealed_segment(pair)
         } else {
             self.active_segment(pair, Index::ZERO, dir)
@@ -228,7 +231,32 @@ impl Verifier<'_> {
             }));
     }
 
+    fn compressed_segment(&mut self, pair: &SegmentFiles, path: &Path) -> Option<u64> {
+        let segment = match CompressedSegment::open_file(path, pair.first, Arc::default()) {
+            Ok(segment) => segment,
+            Err(error) => {
+                self.add_fault(path, error);
+                return None;
+            }
+        };
+        match segment.verify(true, &mut |_| {}) {
+            Err(error) => self.add_fault(path, error.in_file(path)),
+            Ok(()) if pair.has_both_forms => self.report.repairable.push(Fault {
+                path: path.to_owned(),
+                offset: 0,
+                what: "a plain file of this segment exists too".to_owned(),
+                help: "the next start removes the plain file".to_owned(),
+            }),
+            Ok(()) => {}
+        }
+        self.report_progress(path, segment.size());
+        Some(segment.digest().count)
+    }
+
     fn sealed_segment(&mut self, pair: &SegmentFiles) -> Option<u64> {
+        if let Some(path) = &pair.compressed {
+            return self.compressed_segment(pair, path);
+        }
         if !fs::exists(&pair.index) {
             self.add_fault(
                 &pair.index,

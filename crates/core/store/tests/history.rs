@@ -1,6 +1,10 @@
 //! The history returns exactly what was appended, even after crashes and damage.
 #![allow(clippy::unwrap_used)] // also in helper functions
 
+#[path = "history/compressed_format.rs"]
+mod compressed_format;
+#[path = "history/compression.rs"]
+mod compression;
 mod support;
 
 use std::fs;

@@ -1,3 +1,4 @@
+use std::ops::{Range, RangeInclusive};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -6,13 +7,19 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tidings_event::{DigestFilter, Index, Timestamp};
 
-/// Reads frames that are no longer in memory. The store implements it on files.
+/// Reads frames that are no longer in memory. The store implements it on files, and `tidings-archive` on files and
+/// the archive together.
 pub trait HistoryReader: Send + Sync + 'static {
     /// The oldest retained frame; one above the newest if there is none.
     fn oldest(&self) -> Index;
 
     /// The newest retained frame; [`Index::ZERO`] if there has never been one.
     fn newest(&self) -> Index;
+
+    /// The oldest frame on this server's disk. Only reads of older frames can wait for the archive.
+    fn oldest_local(&self) -> Index {
+        self.oldest()
+    }
 
     /// A frame before which all frames were recorded before `time`: the oldest one, unless the reader knows
     /// better.
@@ -25,7 +32,7 @@ pub trait HistoryReader: Send + Sync + 'static {
     ///
     /// # Errors
     /// [`HistoryError::Gap`] when `from` is older than the oldest retained frame, [`HistoryError::Damaged`]
-    /// when a stored frame is corrupt.
+    /// when a stored frame is corrupt, [`HistoryError::Archive`] when an archived one cannot be read.
     fn read(
         &self,
         from: Index,
@@ -92,9 +99,32 @@ pub trait HistoryReader: Send + Sync + 'static {
         })
     }
 
-    /// The segments that have frames, oldest first. Empty if the history is not kept in files.
+    /// The local segments that have frames, oldest first. Empty if the history is not kept in files.
     fn segments(&self) -> Vec<Segment> {
         Vec::new()
+    }
+
+    /// Whether the local segment that begins with this frame is compressed.
+    fn is_compressed(&self, _first: Index) -> bool {
+        false
+    }
+
+    /// The segment of a frame that is only in the archive. Sends no request.
+    fn archived_segment(&self, _frame: Index) -> Option<ArchivedSegment> {
+        None
+    }
+
+    /// Reads a range of the search index of an archived segment. Blocks.
+    ///
+    /// # Errors
+    /// As [`read`](HistoryReader::read).
+    fn read_search_index(
+        &self,
+        _segment: &ArchivedSegment,
+        _range: Range<u64>,
+    ) -> Result<Bytes, HistoryError> {
+        let oldest = self.oldest();
+        Err(HistoryError::Gap { oldest })
     }
 
     /// The CRC-32 of each line from `from` on, including the newline: at most `count_max`, and at least one
@@ -139,6 +169,19 @@ pub struct Segment {
     pub last_time: Timestamp,
     /// Whether it never changes again.
     pub is_sealed: bool,
+}
+
+/// A segment whose frames are only in the archive.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ArchivedSegment {
+    /// Its frames.
+    pub frames: Range<Index>,
+    /// Includes the `Time` of each of its events.
+    pub event_times: RangeInclusive<Timestamp>,
+    /// Size of its search index; 0 if it has none.
+    pub search_index_bytes: u64,
+    /// Identifies its object in caches.
+    pub id: u64,
 }
 
 /// Result of [`HistoryReader::read`].
@@ -190,4 +233,30 @@ pub enum HistoryError {
         #[source]
         source: Arc<std::io::Error>,
     },
+    /// An object of the archive cannot be read. Its frames are still retained, so readers retry and never skip them.
+    #[error("cannot read frame {index} from the archive: the object {object} {failure}: {cause}")]
+    Archive {
+        /// The name of the object.
+        object: String,
+        /// The requested frame.
+        index: Index,
+        /// The kind of failure.
+        failure: ArchiveFailure,
+        /// The details, and the remedy.
+        cause: String,
+    },
+}
+
+/// Why an object of the archive cannot be read.
+#[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
+pub enum ArchiveFailure {
+    /// The archive is down, slow, busy or not configured, or denies access.
+    #[error("is unreachable")]
+    Unreachable,
+    /// The archive does not have the object.
+    #[error("is missing")]
+    Missing,
+    /// The object differs from what was uploaded.
+    #[error("is damaged")]
+    Damaged,
 }

@@ -26,7 +26,9 @@ mod item_stream;
 mod outcome;
 mod publisher_sequences;
 mod records;
+mod replay;
 mod reports;
+mod search_index;
 mod settings;
 mod snapshot;
 mod snapshot_format;
@@ -43,14 +45,19 @@ pub use broker::{
 pub use command::{CommandGroup, EncodedCommands, EntryChange};
 pub use command_check::{CommandsError, check_commands};
 pub use frame_batch::{FrameBatch, Routes};
-pub use history_reader::{HistoryError, HistoryRead, HistoryReadBackwards, HistoryReader, Segment};
+pub use history_reader::{
+    ArchiveFailure, ArchivedSegment, HistoryError, HistoryRead, HistoryReadBackwards,
+    HistoryReader, Segment,
+};
 pub use outcome::{Outcome, Rejection};
 pub use publisher_sequences::SequenceNumber;
 pub use records::{
     RECORD_NAME_BYTES_MAX, RECORD_VALUE_BYTES_MAX, RECORDS_MAX, Record, RecordChange, RecordError,
     RecordKind,
 };
+pub use replay::ReplayError;
 pub use reports::{REPORT_WINDOW_S, Report};
+pub use search_index::{SearchIndex, SearchIndexSource};
 pub use settings::{RetentionSettings, Settings};
 pub use snapshot::CapturedState;
 pub use snapshot_format::RestoreError;

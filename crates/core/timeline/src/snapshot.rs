@@ -10,10 +10,11 @@ use std::sync::Arc;
 
 use tidings_event::Index;
 
+use crate::command::{CommandGroup, StateChange, state_changes};
 use crate::dedupe::{DedupeWindow, SeenIds};
 use crate::item_stream::{ItemReader, ItemWriter};
 use crate::publisher_sequences::PublisherSequences;
-use crate::records::Records;
+use crate::records::{RecordChange, Records};
 use crate::reports::Reports;
 use crate::snapshot_format::{
     RestoreError, VERSION, VERSION_NAMESPACES, VERSION_RECORDS, VERSION_REPORTS, VERSION_SEQUENCES,
@@ -45,6 +46,18 @@ impl CapturedState {
         /// An Id, its index and its time.
         const ID_BYTES: u64 = 40;
         self.view.bytes + self.view.dedupe_ids as u64 * ID_BYTES
+    }
+
+    /// Applies the changes of records in `commands` to this copy, without their conditions. Ignores other commands.
+    pub fn change_records(&mut self, commands: CommandGroup) {
+        let view = Arc::make_mut(&mut self.view);
+        let entries_bytes = view.bytes - view.records.bytes();
+        for change in state_changes(&commands.into_bytes()) {
+            if let StateChange::Record { name, value } = change {
+                view.records.change(RecordChange { name, cas: None }, value);
+            }
+        }
+        view.bytes = entries_bytes + view.records.bytes();
     }
 
     /// Writes the state. Equal states give equal bytes.

@@ -21,7 +21,7 @@ pub struct StateMachine {
     pub(crate) timeline: Option<TimelineId>,
     pub(crate) index: Index,
     pub(crate) oldest: Index,
-    settings: Arc<Settings>,
+    pub(crate) settings: Arc<Settings>,
     entries: Entries,
     topics: TopicIndexes,
     pub(crate) names: SharedNames,
@@ -336,8 +336,7 @@ impl StateMachine {
         }
         frames.push(std::iter::once(change.event));
         self.index = frames.last();
-        self.entries_bytes -= before.map_or(0, |before| before.bytes());
-        self.entries.remove_mut(&name);
+        self.remove_entry(&name);
         self.set_topic_index(name.topic, self.index);
         Outcome::Deleted { index: self.index }
     }
@@ -351,6 +350,15 @@ impl StateMachine {
     pub(crate) fn insert_entry(&mut self, entry: Entry) {
         self.entries_bytes += entry.bytes();
         self.entries.insert_mut(entry.name.clone(), Arc::new(entry));
+    }
+
+    /// Removes an entry. Returns the frame that created it, if it existed.
+    pub(crate) fn remove_entry(&mut self, name: &EntryName) -> Option<Index> {
+        let entry = self.entries.get(name)?;
+        let create_index = entry.create_index;
+        self.entries_bytes -= entry.bytes();
+        self.entries.remove_mut(name);
+        Some(create_index)
     }
 
     pub(crate) fn set_topic_index(&mut self, topic: Arc<str>, index: Index) {

@@ -762,3 +762,53 @@ fn ids_from_before_the_change_stay_recognised_until_they_expire() {
         assert!(is_new(machine, "team-a", r#""Id":"old""#));
     }
 }
+
+#[test]
+fn replayed_frames_give_the_same_entries_and_known_ids() {
+    let mut machine = StateMachine::new(Settings::default());
+    let entry = |key: &str, n: u8| {
+        format!(r#"{{"Topic":"Job","Type":"A","Key":"{key}","Payload":{{"n":{n}}}}}"#)
+    };
+    change(&mut machine, false, &entry("kept", 1), None);
+    change(&mut machine, false, &entry("gone", 1), None);
+    let mut replayed = StateMachine::restore(&machine.snapshot()).unwrap();
+
+    let (mut group, mut stamper, limits) = (CommandGroup::new(), stamper(), Limits::default());
+    let with_id = r#"{"Topic":"Job","Type":"A","Key":"kept","Id":"a\"b"}"#;
+    for (key, is_deleted) in [("kept", false), ("gone", true), ("n\\\"ew", false)] {
+        let json = entry(key, 2);
+        let change = EntryChange {
+            cas: None,
+            event: &event(&json),
+        };
+        match is_deleted {
+            true => group.delete_entry(change, &mut stamper, &limits).unwrap(),
+            false => group.put_entry(change, &mut stamper, &limits).unwrap(),
+        }
+    }
+    for json in [with_id, &entry("published", 3)] {
+        let published = group.publish(&[event(json)], &mut stamper, &limits);
+        published.unwrap();
+    }
+    let frames = machine.apply(&batch(group, 2)).unwrap().frames.unwrap();
+    let time = Timestamp::from_unix_micros(2_000_000);
+    for line in frames.bytes.split_inclusive(|&byte| byte == b'\n') {
+        let frame = FrameView::parse(line).unwrap();
+        replayed.replay(&frame, time).unwrap();
+        assert!(replayed.replay(&frame, time).is_err(), "a second time");
+    }
+
+    let summary = |machine: &StateMachine| {
+        let view = machine.view();
+        let entries = view.entries().map(|it| (it.create_index, it.line()));
+        let entries: Vec<_> = entries.collect();
+        let job = view.topic_index("Job");
+        (entries, view.index, view.bytes, job)
+    };
+    assert_eq!(summary(&replayed), summary(&machine));
+    assert_eq!(replayed.view().entries_len(), 2);
+    assert_eq!(
+        publish(&mut replayed, &[&[with_id]]).outcomes,
+        [Outcome::Duplicate { index: Index(6) }]
+    );
+}

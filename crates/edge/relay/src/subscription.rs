@@ -15,6 +15,7 @@ use std::task::{Context, Poll};
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt as _;
 use tidings_api::{FollowChunk, FollowEnd, FollowStream};
+use tidings_api_types::ErrorCode;
 use tidings_client::{ClientError, EventStream, From, StreamEvent, StreamRequest};
 use tidings_event::{Index, MARKER_SNAPSHOT_END};
 use tokio::sync::mpsc;
@@ -245,6 +246,11 @@ async fn catch_up(
             Some(Ok(StreamEvent::SnapshotRestart | StreamEvent::Reset { .. })) => {
                 CatchUpItem::End(FollowEnd::Closed)
             }
+            Some(Ok(StreamEvent::Reconnecting { error, .. }) | Err(error))
+                if is_of_archive(&error) =>
+            {
+                CatchUpItem::End(archive_end(error))
+            }
             Some(Ok(_)) => continue,
             Some(Err(ClientError::Gone { .. })) => CatchUpItem::End(FollowEnd::Gone),
             Some(Err(error)) => {
@@ -267,6 +273,25 @@ async fn catch_up(
             return;
         }
     }
+}
+
+/// Whether a server cannot read the next frames from the archive.
+fn is_of_archive(error: &ClientError) -> bool {
+    let code = error.error_code();
+    matches!(
+        code,
+        Some(ErrorCode::ArchiveUnavailable | ErrorCode::ArchiveDamaged)
+    )
+}
+
+/// Passes such an error on to the subscriber, as the server would.
+fn archive_end(error: ClientError) -> FollowEnd {
+    let code = error.error_code().unwrap_or(ErrorCode::ArchiveUnavailable);
+    let message = match error {
+        ClientError::Refused { message, .. } => message,
+        error => error.to_string(),
+    };
+    FollowEnd::Archive { code, message }
 }
 
 fn cursor_of(stream: &EventStream) -> Index {

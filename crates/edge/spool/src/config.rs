@@ -5,6 +5,9 @@ use std::time::{Duration, SystemTime};
 
 use tidings_event::Timestamp;
 
+/// Default of [`SpoolConfig::rejected_bytes_max`].
+pub const REJECTED_BYTES_MAX: u64 = 64 << 20;
+
 /// Returns the current time.
 pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 
@@ -17,6 +20,8 @@ pub struct SpoolConfig {
     pub bytes_max: u64,
     /// Size in bytes at which a new file is started. Smaller files can be deleted sooner; larger ones are fewer.
     pub file_bytes: u64,
+    /// Size limit of the file with rejected transactions. At this limit, forwarding stops.
+    pub rejected_bytes_max: u64,
     /// How long a publisher waits for the timeline before the spool acknowledges its transaction.
     pub answer_within: Duration,
     /// Numbers the epochs.
@@ -30,6 +35,7 @@ impl SpoolConfig {
             directory,
             bytes_max: 1 << 30,
             file_bytes: 8 << 20,
+            rejected_bytes_max: REJECTED_BYTES_MAX,
             // Longer than a leader election with default timeouts.
             answer_within: Duration::from_secs(3),
             clock: Arc::new(system_time),

@@ -27,8 +27,8 @@ use crate::sender::{self, Sender};
 /// `file_bytes`. So while a server is reachable, the spool stays small enough to live in the page cache.
 const NEWEST_DELETED_FROM_FRACTION: u64 = 8;
 
-/// Size limit of the file with rejected transactions.
-const REJECTED_BYTES_MAX: u64 = 64 << 20;
+/// Name of the file with rejected transactions.
+pub const REJECTED_FILE: &str = "refused.ndjson";
 
 /// Size after which [`read_from`] returns.
 const READ_BYTES: u64 = 1 << 20;
@@ -340,12 +340,12 @@ impl SpoolDirectory {
     }
 
     /// Appends a line to the file of rejected transactions, durably.
-    pub(crate) fn append_rejected(&mut self, line: &str) -> io::Result<()> {
-        let path = self.path.join("refused.ndjson");
+    pub(crate) fn append_rejected(&mut self, line: &str, bytes_max: u64) -> io::Result<()> {
+        let path = self.path.join(REJECTED_FILE);
         let mut file = OpenOptions::new().create(true).append(true).open(&path)?;
-        if file.metadata()?.len() + line.len() as u64 > REJECTED_BYTES_MAX {
+        if file.metadata()?.len() + line.len() as u64 > bytes_max {
             return Err(io::Error::other(format!(
-                "{} has reached its limit of {REJECTED_BYTES_MAX} bytes: check its events, then move it away",
+                "{} has reached its limit of {bytes_max} bytes: check its events, then move it away",
                 path.display()
             )));
         }

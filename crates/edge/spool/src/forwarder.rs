@@ -88,6 +88,8 @@ pub(crate) struct Forwarder<C> {
     pub(crate) counts: Arc<ForwardCounts>,
     /// The highest index in any answer.
     pub(crate) newest: Arc<AtomicU64>,
+    /// Size limit of the file with rejected transactions.
+    pub(crate) rejected_bytes_max: u64,
 }
 
 impl<C: ServerConnector> Forwarder<C> {
@@ -303,7 +305,7 @@ impl<C: ServerConnector> Forwarder<C> {
             "Transaction": transaction,
         });
         self.spool
-            .append_rejected(format!("{rejected}\n"))
+            .append_rejected(format!("{rejected}\n"), self.rejected_bytes_max)
             .await
             .map_err(|error| EpochEnd::SpoolFailed(error.to_string()))
     }

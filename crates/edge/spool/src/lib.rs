@@ -23,12 +23,12 @@ mod spool;
 mod writer;
 
 pub use answer::{Answer, OutcomeUnknown, SubmitError};
-pub use config::{Clock, SpoolConfig};
+pub use config::{Clock, REJECTED_BYTES_MAX, SpoolConfig};
 pub use connector::{
     AnswerStream, ConnectionClosed, SequenceStart, ServerConnector, ServersUnavailable,
     TransactionSink,
 };
-pub use directory::SpoolError;
+pub use directory::{REJECTED_FILE, SpoolError};
 pub use forwarder::ForwardCounts;
 pub use outbox::Outbox;
 pub use reachability::{Reachability, ServerReachability};

@@ -53,7 +53,7 @@ impl Outbox {
         newest: Arc<AtomicU64>,
     ) -> Result<Outbox, SpoolError> {
         let (runtime, directory) = (Handle::current(), config.directory.clone());
-        let answer_within = config.answer_within;
+        let (answer_within, rejected_bytes_max) = (config.answer_within, config.rejected_bytes_max);
         let opened = tidings_platform::spawn_blocking(move || Spool::open(&config, &runtime)).await;
         let spool = opened.map_err(|error| SpoolError::Io {
             path: directory,
@@ -66,6 +66,7 @@ impl Outbox {
             reachability: reachability.clone(),
             counts: Arc::clone(&counts),
             newest,
+            rejected_bytes_max,
         };
         let forwarding = tokio::spawn(forwarder.run(stop.clone()));
         Ok(Outbox {

@@ -297,9 +297,13 @@ impl Spool {
     }
 
     /// Appends a line to the file of rejected transactions, durably.
-    pub(crate) async fn append_rejected(&self, line: String) -> Result<(), WriterError> {
+    pub(crate) async fn append_rejected(
+        &self,
+        line: String,
+        bytes_max: u64,
+    ) -> Result<(), WriterError> {
         let (result, written) = oneshot::channel();
-        let append = WriterCommand::AppendRejected(line, result);
+        let append = WriterCommand::AppendRejected(line, bytes_max, result);
         let _ = self.inner.commands.send(append);
         Ok(written.await.map_err(|_| WriterError::Stopped)??)
     }
@@ -393,7 +397,8 @@ mod tests {
         drop(spool);
         let spool = open(&directory);
         assert_eq!(start_at(&spool, 4), started);
-        spool.append_rejected("{}\n".to_owned()).await.unwrap();
+        spool.append_rejected("{}\n".to_owned(), 5).await.unwrap();
+        assert!(spool.append_rejected("{}\n".to_owned(), 5).await.is_err());
         assert!(directory.path().join("refused.ndjson").exists());
         spool.stop().await;
     }

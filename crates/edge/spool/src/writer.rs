@@ -47,7 +47,8 @@ pub(crate) enum WriterCommand {
     Append(u64, Vec<Bytes>),
     Flush,
     WriteSender(Sender, oneshot::Sender<io::Result<()>>),
-    AppendRejected(String, oneshot::Sender<io::Result<()>>),
+    /// A line, and the size limit of its file.
+    AppendRejected(String, u64, oneshot::Sender<io::Result<()>>),
     Stop,
 }
 
@@ -143,8 +144,8 @@ impl Writer {
                 }
                 let _ = result.send(written);
             }
-            WriterCommand::AppendRejected(line, result) => {
-                let _ = result.send(self.directory.append_rejected(&line));
+            WriterCommand::AppendRejected(line, bytes_max, result) => {
+                let _ = result.send(self.directory.append_rejected(&line, bytes_max));
             }
             WriterCommand::Stop => {
                 self.is_flush_requested = true;

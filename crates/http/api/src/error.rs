@@ -4,8 +4,9 @@ use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use serde_json::{Value, json};
 use tidings_api_types::{ErrorBody, ErrorCode, ErrorDetails};
+use tidings_error_chain::error_chain;
 use tidings_event::{EventError, Index};
-use tidings_timeline::Rejection;
+use tidings_timeline::{ArchiveFailure, HistoryError, Rejection};
 
 use crate::backend::timeline::{ProposeFailure, ReadFailure};
 use crate::backend::upstream::UpstreamFailure;
@@ -202,6 +203,20 @@ fn set_retry_after(headers: &mut HeaderMap, wait: Option<Duration>) {
         // In whole seconds, rounded up. At least 1, because 0 allows an immediate retry.
         let seconds = wait.as_secs() + u64::from(wait.subsec_nanos() > 0);
         headers.insert(header::RETRY_AFTER, HeaderValue::from(seconds.max(1)));
+    }
+}
+
+impl From<HistoryError> for ApiError {
+    fn from(error: HistoryError) -> ApiError {
+        let message = error_chain(&error);
+        match error {
+            HistoryError::Archive {
+                failure: ArchiveFailure::Unreachable,
+                ..
+            } => ApiError::unavailable(ErrorCode::ArchiveUnavailable, message),
+            HistoryError::Archive { .. } => ApiError::new(ErrorCode::ArchiveDamaged, message),
+            _ => ApiError::internal(message),
+        }
     }
 }
 

@@ -21,11 +21,11 @@ pub(crate) const FAILED_PREFIX: &str = "inbox-failed/";
 pub(crate) const PART_PREFIX: &str = "inbox-part/";
 
 /// Failed deliveries of one inbox.
-const FAILED_MAX: usize = 10_000;
+pub(crate) const FAILED_MAX: usize = 10_000;
 /// Their size. Every server has them in memory.
-const FAILED_BYTES_MAX: usize = 128 << 20;
+pub(crate) const FAILED_BYTES_MAX: usize = 128 << 20;
 /// Failed deliveries of all inboxes. They use about a fifth of the limit of records.
-const FAILED_IN_ALL_MAX: usize = 100_000;
+pub(crate) const FAILED_IN_ALL_MAX: usize = 100_000;
 /// Size at which a group of commands ends.
 const GROUP_BYTES: usize = 1 << 20;
 

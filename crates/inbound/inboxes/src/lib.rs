@@ -17,6 +17,8 @@ mod last_deliveries;
 mod publication;
 mod stored_inbox;
 mod sweep;
+#[cfg(test)]
+mod tests;
 mod verifier;
 
 pub use active_inbox::{ActiveInbox, DeliveryFailure, InboxCache};

@@ -16,8 +16,9 @@ impl Model for Kubernetes {
     const NAME: &'static str = "Kubernetes";
     const ID: &'static str = "kubernetes";
     const VERSION_FIELD: &'static str = "OriginDigest";
-    /// Two full proposals. A list arrives faster than it is stored, so it would fill any queue.
-    const QUEUE_BYTES_MAX: usize = 2 << 20;
+    /// One full proposal; another waits in the channel from the watches. A list arrives faster than it is stored, so it
+    /// would fill any queue.
+    const QUEUE_BYTES_MAX: usize = 1 << 20;
 
     type Version = String;
     type Kind = ObjectKind;

@@ -22,6 +22,8 @@ pub(crate) enum Update {
         problems: Vec<String>,
     },
     Watch(Watch, WatchUpdate),
+    /// Consecutive lines of a watch.
+    Lines(Watch, Vec<WatchUpdate>),
 }
 
 pub(crate) enum WatchUpdate {

@@ -4,7 +4,9 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use serde_json::{Map, Value, json};
-use tidings_agent::{LoadedConfig, check_certificates, check_secret_files, configured_token};
+use tidings_agent::{
+    LoadedConfig, check_archive, check_certificates, check_secret_files, configured_token,
+};
 
 use crate::agents::agent::AgentArgs;
 use crate::terminal::output::{self, OutputArgs};
@@ -38,6 +40,7 @@ pub fn run(args: ConfigCheckArgs) -> anyhow::Result<ExitCode> {
     }
     warnings.extend(check_secret_files(&loaded.config)?);
     warnings.extend(check_certificates(&loaded.config)?);
+    warnings.extend(check_archive(&loaded.config).context("cannot use the archive")?);
     for warning in warnings {
         eprintln!("warning: {warning}");
     }

@@ -113,6 +113,11 @@ fn render(status: &Value, health: &Health, address: &str, terminal: TerminalStyl
         .chain(sections.iter().flat_map(|(_, facts)| facts));
     let width = all_facts.map(|(name, _)| name.len()).max().unwrap_or(0);
     let mut text = readiness(health, address, terminal) + "\n";
+    // The agent stays ready, but its disk fills.
+    if status["Archive"]["Failure"].is_string() {
+        let warning = "its archive is failing: see the section archive";
+        let _ = writeln!(text, "{}", terminal.paint(Style::Red, warning));
+    }
     push_facts(&facts, width, terminal, &mut text);
     for (name, facts) in &sections {
         let _ = writeln!(text, "{}", terminal.paint(Style::Bold, name));
@@ -289,6 +294,17 @@ mod tests {
             render(&status, &health, "h", TerminalStyle::PLAIN),
             "h is ready\nhistory index\n  bytes            2.0 KiB\n  unindexed bytes  337 B\n"
         );
+    }
+
+    #[test]
+    fn failing_archive_is_reported_at_the_top() {
+        let health = Health { not_ready: None };
+        for (failure, is_reported) in [(json!("denied"), true), (Value::Null, false)] {
+            let status = json!({ "Archive": { "Failure": failure } });
+            let text = render(&status, &health, "h", TerminalStyle::PLAIN);
+            let start = "h is ready\nits archive is failing";
+            assert_eq!(text.starts_with(start), is_reported, "{text}");
+        }
     }
 
     #[test]

@@ -1,11 +1,14 @@
-{{- if (.Values.kubernetes).enabled }}
+{{- if or (.Values.kubernetes).enabled (.Values.archive).url }}
 {{- $name := include "tidings.name" . }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}
   labels: {{- include "tidings.labels" . | nindent 4 }}
-{{- if ne (toString .Values.kubernetes.createRole) "false" }}
+  {{- with (.Values.serviceAccount).annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
+{{- if and (.Values.kubernetes).enabled (ne (toString (.Values.kubernetes).createRole) "false") }}
 {{- /* Releases of the same name in other namespaces have their own role. */}}
 {{- $role := printf "%s-%s" $name .Release.Namespace }}
 {{- range $namespace := .Values.kubernetes.namespaces | default (list "") | toStrings | uniq }}

@@ -6,6 +6,7 @@
 {{- if and $clientCertificates (not (.Values.tls).secretName) }}
 {{- fail "config has http.tls_client_ca, so the readiness probe needs a certificate; set tls.secretName" }}
 {{- end }}
+{{- $archive := .Values.archive | default dict }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -27,12 +28,10 @@ spec:
         checksum/config: {{ print .Values.config (include "tidings.kubernetesConfig" .) | sha256sum }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
-      {{- if (.Values.kubernetes).enabled }}
+      {{- if or (.Values.kubernetes).enabled $archive.url }}
       serviceAccountName: {{ $name }}
-      automountServiceAccountToken: true
-      {{- else }}
-      automountServiceAccountToken: false
       {{- end }}
+      automountServiceAccountToken: {{ not (not (.Values.kubernetes).enabled) }}
       # Kubernetes would add variables such as TIDINGS_PORT, about which the agent warns.
       enableServiceLinks: false
       # More than http.shutdown_grace and the time for a last snapshot.
@@ -86,6 +85,16 @@ spec:
             - { name: TIDINGS_HTTP_TLS_CERT, value: /run/secrets/tidings-tls/tls.crt }
             - { name: TIDINGS_HTTP_TLS_KEY, value: /run/secrets/tidings-tls/tls.key }
             {{- end }}
+            {{- range $key, $value := pick $archive "url" "endpoint" "region" }}
+            {{- if $value }}
+            - { name: TIDINGS_ARCHIVE_{{ upper $key }}, value: {{ quote $value }} }
+            {{- end }}
+            {{- end }}
+            {{- range $key, $file := $archive.files }}
+            {{- if and $archive.secretName $file }}
+            - { name: TIDINGS_ARCHIVE_{{ snakecase $key | upper }}_FILE, value: /run/secrets/tidings-archive/{{ $file }} }
+            {{- end }}
+            {{- end }}
             # For `kubectl exec … -- tidings server list`.
             - { name: TIDINGS_TOKEN_FILE, value: /run/secrets/tidings/token }
             {{- if (.Values.tls).secretName }}
@@ -132,6 +141,9 @@ spec:
             {{- if (.Values.tls).secretName }}
             - { name: tls, mountPath: /run/secrets/tidings-tls, readOnly: true }
             {{- end }}
+            {{- if $archive.secretName }}
+            - { name: archive, mountPath: /run/secrets/tidings-archive, readOnly: true }
+            {{- end }}
       volumes:
         - name: config
           configMap: { name: {{ $name }} }
@@ -139,6 +151,10 @@ spec:
           secret: { secretName: {{ include "tidings.secret" . }}, defaultMode: 0440 }
         {{- with (.Values.tls).secretName }}
         - name: tls
+          secret: { secretName: {{ . }}, defaultMode: 0440 }
+        {{- end }}
+        {{- with $archive.secretName }}
+        - name: archive
           secret: { secretName: {{ . }}, defaultMode: 0440 }
         {{- end }}
   volumeClaimTemplates:

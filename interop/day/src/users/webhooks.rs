@@ -13,10 +13,10 @@ use crate::model::compare;
 use crate::query::Condition;
 use crate::wire::Event;
 
-/// Frames before the newest one at which a webhook starts.
-const BACKLOG_MAX: usize = 5_000;
+/// Frames that are compared for a webhook.
+const FRAMES_MAX: usize = 5_000;
 
-/// Adds a webhook, waits for the events up to now, and removes it. Events may be repeated, but their first deliveries
+/// Adds a webhook, waits for its first events, and removes it. Events may be repeated, but their first deliveries
 /// are in order.
 pub fn deliver(visit: &Visit<'_>, mut random: Random) -> Result<usize> {
     static WEBHOOKS: AtomicU64 = AtomicU64::new(0);
@@ -28,10 +28,9 @@ pub fn deliver(visit: &Visit<'_>, mut random: Random) -> Result<usize> {
         ..
     } = visit;
     let name = format!("hook-{}", WEBHOOKS.fetch_add(1, Ordering::Relaxed));
-    let newest = day.model.read().newest();
-    let first = newest
-        .saturating_sub(random.below(BACKLOG_MAX) as u64)
-        .max(1);
+    let first = visit.past_index(&mut random);
+    let last = first + random.below(FRAMES_MAX) as u64;
+    let last = last.min(day.model.read().newest());
     let webhook = json!({
         "Url": day.receiver.open(&name),
         "Topics": query.topic_texts(),
@@ -58,14 +57,14 @@ pub fn deliver(visit: &Visit<'_>, mut random: Random) -> Result<usize> {
         added.text()
     );
 
-    let expected = day.expected(query, *caller, first..=newest)?;
+    let expected = day.expected(query, *caller, first..=last)?;
     let (mut received, mut seen) = (Vec::new(), BTreeSet::new());
     let delivered = wait_for("the events of a webhook", || {
         for body in day.receiver.take(&name) {
             let events: Vec<Event<'_>> = serde_json::from_slice(&body)?;
             for event in &events {
                 if let Some(content) = event.received(&day.cluster, *caller)?
-                    && content.0 <= newest
+                    && content.0 <= last
                     && seen.insert((content.0, event.id.to_owned()))
                 {
                     received.push(content);

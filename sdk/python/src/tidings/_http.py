@@ -171,5 +171,8 @@ def _frames(lines: Iterable[bytes]) -> Iterator[dict[str, Any]]:
         # An incomplete line is the result of a lost connection. The agent sends it again.
         if line.endswith(b"\n"):
             frame = parse_json(line)
+            # The last line of an agent that cannot read its archive.
+            if "Error" in frame:
+                raise http.client.HTTPException(frame["Error"]["Message"])
             if "Index" in frame:
                 yield frame

@@ -118,7 +118,8 @@ pub(super) static SECTION: Section = Section {
             "limits.buffered_bytes",
             &Field::new(|c| &mut c.buffered_bytes, Size(MIB..=64 * GIB)),
             "Memory for incomplete bodies and lines, for all requests together. Beyond it, \
-             requests are answered with 503 and `Retry-After`.",
+             requests are answered with 503 and `Retry-After`. Deliveries to inboxes whose \
+             signatures are not verified yet may use half as much in addition, and at least 50 MiB.",
         ),
         Setting::reloadable(
             "limits.page_bytes",

@@ -3,6 +3,7 @@
 //!
 //! A default that another crate defines is taken from there, so that there is only one.
 
+mod archive;
 mod broker;
 mod delivery;
 mod gluster;
@@ -29,6 +30,7 @@ use tidings_settings::{Section, Values};
 use tidings_source::SourceConfig;
 
 pub use self::http::{HTTP_ADDRESS_DEFAULT, HttpConfig};
+pub use archive::ArchiveConfig;
 pub use broker::BrokerConfig;
 pub use delivery::DeliveryConfig;
 pub use gluster::GlusterConfig;
@@ -103,5 +105,6 @@ sections! {
     broker: BrokerConfig = broker::SECTION;
     store: StoreConfig = store::SECTION;
     retention: RetentionConfig = retention::SECTION;
+    archive: ArchiveConfig = archive::SECTION;
     log: LogConfig = log::SECTION;
 }

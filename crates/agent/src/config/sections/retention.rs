@@ -52,7 +52,8 @@ pub(super) static SECTION: Section = Section {
         Setting::reloadable(
             "retention.bytes",
             &Field::new(|c| &mut c.bytes, OrOff(Size(MIB..=1024 * TIB))),
-            "Deletes the oldest segments while the history on disk is larger than this.",
+            "Deletes the oldest segments while the history is larger than this. Segments count with \
+             their size before compression, which is the same on all servers.",
         ),
         Setting::reloadable(
             "retention.frames",

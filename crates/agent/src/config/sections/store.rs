@@ -1,5 +1,5 @@
 use tidings_history::IndexConfig;
-use tidings_raft::{DiskLimits, LogCompression};
+use tidings_raft::{DiskLimits, HistoryCompression, LogCompression};
 use tidings_settings::{Choice, GIB, MIB, Section, Setting, Size, TIB};
 use tidings_timeline::Settings;
 
@@ -16,6 +16,10 @@ pub struct StoreConfig {
     pub snapshot_log_bytes: u64,
     /// Whether the log is compressed.
     pub log_compression: LogCompression,
+    /// Whether older segments of the history are compressed.
+    pub history_compression: HistoryCompression,
+    /// Size of the newest part of the history, which stays plain.
+    pub plain_history_bytes: u64,
     /// Memory for the indexes that questions about the history use.
     pub index_memory_bytes: u64,
 }
@@ -38,6 +42,8 @@ impl Default for StoreConfig {
             reserve_bytes: disk.free_reserve,
             snapshot_log_bytes: disk.snapshot_log_bytes,
             log_compression: disk.log_compression,
+            history_compression: disk.history_compression,
+            plain_history_bytes: disk.plain_history_bytes,
             index_memory_bytes: IndexConfig::MEMORY_BYTES_DEFAULT,
         }
     }
@@ -53,8 +59,8 @@ pub(super) static SECTION: Section = Section {
         Setting::reloadable(
             "store.segment_bytes",
             &Field::new(|c| &mut c.segment_bytes, Size(MIB..=2 * GIB)),
-            "Size at which a segment of the history is sealed and a new one begins. Retention \
-             deletes whole segments.",
+            "Size before compression at which a segment of the history is sealed and a new one \
+             begins. Retention deletes whole segments.",
         ),
         Setting::new(
             "store.verify_on_start",
@@ -91,10 +97,32 @@ pub(super) static SECTION: Section = Section {
                 ]),
             ),
             "Whether large entries of the log are compressed, so that a busy server writes less. \
-             The history stays plain text. Compression needs data format 2. `\"auto\"` compresses, \
+             Compression needs data format 2 or later. `\"auto\"` compresses, \
              except in an existing log of format 1, which earlier versions can then still open. \
              `\"lz4\"` also changes such a log to format 2, permanently. `\"none\"` compresses \
              no further entries.",
+        ),
+        Setting::new(
+            "store.history_compression",
+            &Field::new(
+                |c| &mut c.history_compression,
+                Choice(&[
+                    ("auto", HistoryCompression::Auto),
+                    ("zstd", HistoryCompression::Zstd),
+                    ("none", HistoryCompression::None),
+                ]),
+            ),
+            "Whether this server compresses the older segments of its history in the background. \
+             Compression needs data format 3. `\"auto\"` compresses, except in a directory of an \
+             earlier format, which earlier versions can then still open. `\"zstd\"` also changes \
+             such a directory to format 3, permanently. `\"none\"` compresses no further segments.",
+        ),
+        Setting::new(
+            "store.plain_history_bytes",
+            &Field::new(|c| &mut c.plain_history_bytes, Size(0..=1024 * TIB)),
+            "Size of the newest part of the history, which stays plain and is the fastest to read. \
+             0 compresses every sealed segment. The server takes a snapshot before it compresses \
+             frames that the last one does not cover.",
         ),
         Setting::new(
             "store.index_memory_bytes",

@@ -63,6 +63,8 @@ pub struct Rule {
     deleted_titles: Option<Vec<Template>>,
     /// The words that its sentences have in addition to those of the event, in lower case. `None` if they can have any.
     words: Option<String>,
+    /// The same for its subjects and nodes.
+    name_words: Option<String>,
     pub(super) hash: u64,
 }
 
@@ -117,14 +119,16 @@ impl Rule {
                 .is_none()
                 .then(|| format!("{word:?} is neither yes nor no"))
         })?;
+        let (subject, node) = (parts("subject")?, parts("node")?);
         Ok(Rule {
             object: object.transpose()?,
             words: words_of(title.iter().chain(&details)),
             title,
             details,
             severity: severity.into_iter().map(Part::with_marker).collect(),
-            subject: parts("subject")?,
-            node: parts("node")?,
+            name_words: words_of(subject.iter().chain(&node)),
+            subject,
+            node,
             change,
             state: parts("state")?,
             phase,
@@ -162,6 +166,11 @@ impl Rule {
     /// Whether its sentences can have a word, in lower case, that the event does not have.
     pub(super) fn may_add_word(&self, word: &str) -> bool {
         self.words.as_ref().is_none_or(|words| words.contains(word))
+    }
+
+    /// The same for its subjects and nodes.
+    pub(super) fn may_add_word_to_name(&self, word: &str) -> bool {
+        (self.name_words.as_ref()).is_none_or(|words| words.contains(word))
     }
 
     /// The title and the details.
@@ -212,6 +221,10 @@ impl Rule {
 
     pub(super) fn is_change<'a>(&'a self, event: &Facts<'a>) -> Option<bool> {
         self.first(&self.change, event, |word| answer_of(&word))
+    }
+
+    pub(super) fn has_deleted_titles(&self) -> bool {
+        self.deleted_titles.is_some()
     }
 
     pub(super) fn has_object(&self) -> bool {

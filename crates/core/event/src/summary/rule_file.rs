@@ -34,3 +34,12 @@ pub(super) fn hash_of_files() -> u64 {
     let files = tidings_built_in_rules::FILES.iter();
     files.fold(LANGUAGE_VERSION, add)
 }
+
+/// A number that changes with what applies to all events: the language of rules, and the fields of the files besides
+/// their rules.
+pub(super) fn hash_of_defaults() -> u64 {
+    let fields = (RULE_FILES.iter()).flat_map(|file| [(0, file.copied_source), (1, file.no_key)]);
+    fields.fold(LANGUAGE_VERSION, |hash, (field, text)| {
+        text.map_or(hash, |it| xxh3_64_with_seed(it.as_bytes(), hash ^ field))
+    })
+}

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, LazyLock};
 
-use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::description::{Description, Summary};
 use super::facts::{ACTIONS, Facts, may_state_severity};
 use super::object_status::ObjectStatus;
 use super::relation::Relation;
 use super::rule::Rule;
-use super::rule_file::{RULE_FILES, hash_of_files};
+use super::rule_file::{RULE_FILES, hash_of_defaults, hash_of_files};
 use crate::event::Event;
 use crate::frame_view::{EventView, FrameError, FrameWalk};
 use crate::json_text::is_plain;
@@ -54,6 +54,7 @@ struct BuiltIn {
     prefixes: Vec<(String, Arc<Rule>)>,
     of_all: Option<Arc<Rule>>,
     hash: u64,
+    hash_of_defaults: u64,
 }
 
 #[derive(Default)]
@@ -98,6 +99,7 @@ impl BuiltIn {
             sources,
             prefixes,
             hash: hash_of_files(),
+            hash_of_defaults: hash_of_defaults(),
         }
     }
 }
@@ -133,17 +135,27 @@ impl Rules {
         !self.registered.is_empty()
     }
 
-    /// A number that changes whenever the results for events of this topic and type can change, also with the version of
-    /// tidings. It is the same in every run.
-    pub fn fingerprint(&self, topic: &str, r#type: &str) -> u64 {
-        match self.registered_rule(topic, r#type) {
-            Some(rule) => xxh3_64(
-                [BUILT_IN.hash, rule.hash]
-                    .map(u64::to_le_bytes)
-                    .as_flattened(),
-            ),
-            None => BUILT_IN.hash,
-        }
+    /// A number that changes with any rule: a registered one, or a built-in one after an upgrade.
+    pub fn version(&self) -> u64 {
+        self.id ^ BUILT_IN.hash
+    }
+
+    /// A number that changes whenever the results for events of this source, topic and type can change, also with the
+    /// version of tidings. It is the same in every run. The rules of other events do not affect it, so indexes in the
+    /// archive, which are never built again, stay complete for most types.
+    pub fn fingerprint(&self, source: &str, topic: &str, r#type: &str) -> u64 {
+        let add = |hash, rule: &Rule| {
+            xxh3_64_with_seed(&rule.hash.to_le_bytes(), hash) ^ u64::from(rule.has_deleted_titles())
+        };
+        (self.rules_of(source, topic, r#type)).fold(BUILT_IN.hash_of_defaults, add)
+    }
+
+    /// Whether the sentence, subject or node of an event of this source, topic and type can have a word that the event
+    /// itself does not have. `word` has only letters and digits, in lower case.
+    pub fn may_add_word(&self, source: &str, topic: &str, r#type: &str, word: &str) -> bool {
+        let mut rules = self.rules_of(source, topic, r#type);
+        rules.any(|rule| rule.may_add_word(word) || rule.may_add_word_to_name(word))
+            || ACTIONS.iter().any(|(_, action)| action.contains(word))
     }
 
     /// How serious an event is: what its payload states in `Severity` or `severity`, otherwise what a rule derives.

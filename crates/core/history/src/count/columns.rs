@@ -49,18 +49,18 @@ impl ColumnCount {
         let has_values = grouping
             .by
             .iter()
-            .all(|it| is_in_columns(it) || presence_of(it).is_some())
-            && (!grouping.by.iter().any(needs_rules) || part.has_rules(plan.rules())?);
+            .all(|it| is_in_columns(it) || presence_of(it).is_some());
         if !has_values {
             return Ok((None, part.possible_frames(plan, frames)?));
         }
-        let Some(mut selection) = part.select(plan, frames)? else {
+        let mut plan = plan.clone();
+        plan.uses_derived_values = grouping.by.iter().any(needs_rules);
+        let Some(mut selection) = part.select(&plan, frames)? else {
             return Ok((None, Vec::new()));
         };
         // Only events that can have a field of the payload are read. The others count as null.
         let presences: Vec<_> = grouping.by.iter().filter_map(presence_of).collect();
         if !presences.is_empty() {
-            let mut plan = plan.clone();
             plan.require(Condition::Any(presences));
             if let Some(with_field) = part.select(&plan, frames)? {
                 selection.uncertain.union_with(&with_field.certain);

@@ -4,13 +4,15 @@ mod columns;
 mod table;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
-use tidings_event::{EventView, FrameView, GroupField, Timestamp};
+use tidings_event::{EventView, FrameView, GroupField, Index, Timestamp};
 use tidings_timeline::HistoryError;
 
 use self::columns::{ColumnCount, is_in_columns};
 use self::table::Table;
 pub use self::table::{CELLS_MAX, Group, Grouping, Steps};
+use crate::index::{PartReader, Plan};
 use crate::limit::Limit;
 use crate::past::Past;
 use crate::question::{Order, Question, Searched};
@@ -99,57 +101,64 @@ impl Past {
         };
         let mut tables: Vec<_> = groupings.iter().map(Table::new).collect();
         let mut values = Vec::new();
-        let searched = self.walk(question, limit).run(|walk, region| {
-            let prepare = |part| {
-                let prepare = |it| ColumnCount::new(part, walk.plan(), &region.frames, it).ok();
-                groupings.iter().map(prepare).collect::<Option<Vec<_>>>()
-            };
-            let prepared = region.part.as_ref().and_then(prepare);
-            let mut count_line = |line: &[u8]| {
-                let Ok(frame) = FrameView::parse_stored(line) else {
-                    return Next::Continue;
+        let load = |part: &PartReader<'_>, plan: &Plan<'_>, frames: &Range<Index>| {
+            for grouping in groupings {
+                let _ = ColumnCount::new(part, plan, frames, grouping);
+            }
+        };
+        let searched = self
+            .walk(question, limit)
+            .run(Some(&load), |walk, region| {
+                let prepare = |part| {
+                    let prepare = |it| ColumnCount::new(part, walk.plan(), &region.frames, it).ok();
+                    groupings.iter().map(prepare).collect::<Option<Vec<_>>>()
                 };
-                let needs_frame = |at: usize| {
-                    (prepared.as_ref())
-                        .is_none_or(|it| it[at].1.binary_search(&frame.index()).is_ok())
+                let prepared = region.part.as_ref().and_then(prepare);
+                let mut count_line = |line: &[u8]| {
+                    let Ok(frame) = FrameView::parse_stored(line) else {
+                        return Next::Continue;
+                    };
+                    let needs_frame = |at: usize| {
+                        (prepared.as_ref())
+                            .is_none_or(|it| it[at].1.binary_search(&frame.index()).is_ok())
+                    };
+                    for event in frame.events().iter().filter(|it| question.matches(it)) {
+                        for at in (0..groupings.len()).filter(|at| needs_frame(*at)) {
+                            add_event(
+                                &mut tables[at],
+                                question,
+                                &groupings[at],
+                                event,
+                                &mut values,
+                            );
+                        }
+                    }
+                    match tables.iter().any(Table::is_full) {
+                        true => Next::StopAfter,
+                        false => Next::Continue,
+                    }
                 };
-                for event in frame.events().iter().filter(|it| question.matches(it)) {
-                    for at in (0..groupings.len()).filter(|at| needs_frame(*at)) {
-                        add_event(
-                            &mut tables[at],
-                            question,
-                            &groupings[at],
-                            event,
-                            &mut values,
-                        );
+                let Some(lists) = &prepared else {
+                    return walk.read_all(region, &mut count_line);
+                };
+                let mut frames: Vec<_> = lists
+                    .iter()
+                    .flat_map(|(_, frames)| frames)
+                    .copied()
+                    .collect();
+                frames.sort();
+                frames.dedup();
+                let read = walk.read_listed(region, frames, &mut count_line);
+                for (at, (columns, _)) in prepared.into_iter().flatten().enumerate() {
+                    if let Some(columns) = columns {
+                        columns.add_before(walk.position(), &groupings[at], &mut tables[at]);
                     }
                 }
-                match tables.iter().any(Table::is_full) {
-                    true => Next::StopAfter,
-                    false => Next::Continue,
+                if tables.iter().any(Table::is_full) {
+                    walk.stop();
                 }
-            };
-            let Some(lists) = &prepared else {
-                return walk.read_all(region, &mut count_line);
-            };
-            let mut frames: Vec<_> = lists
-                .iter()
-                .flat_map(|(_, frames)| frames)
-                .copied()
-                .collect();
-            frames.sort();
-            frames.dedup();
-            let read = walk.read_listed(region, frames, &mut count_line);
-            for (at, (columns, _)) in prepared.into_iter().flatten().enumerate() {
-                if let Some(columns) = columns {
-                    columns.add_before(walk.position(), &groupings[at], &mut tables[at]);
-                }
-            }
-            if tables.iter().any(Table::is_full) {
-                walk.stop();
-            }
-            read
-        })?;
+                read
+            })?;
         Ok((
             tables.into_iter().map(Table::into_groups).collect(),
             searched,

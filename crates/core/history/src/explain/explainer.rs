@@ -105,7 +105,8 @@ impl Explainer<'_> {
         let keys = keys.iter().map(|key| Condition::Key((*key).to_owned()));
         let walk = self.past.walk(question, self.limit);
         scan_events(
-            walk.narrowed(Condition::Any(keys.collect())),
+            walk.narrowed(Condition::Any(keys.collect()))
+                .with_relations(),
             question,
             each,
         )

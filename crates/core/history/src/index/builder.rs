@@ -6,11 +6,12 @@ use bytes::Bytes;
 use foldhash::fast::RandomState;
 use tidings_event::{EventView, FrameError, FrameView, Index, Rules, searched_texts};
 
+use super::code_grams;
 use super::column::Column;
-use super::dictionary::{BLOCK_EVENTS, DictionaryWriter, TokenCollector};
+use super::dictionary::{BlockCounter, DictionaryWriter, TokenCollector};
 use super::ids::IdWriter;
 use super::keys;
-use super::part::{BySection, PartHeader, Section, version_of};
+use super::part::{BySection, Layout, PartHeader, SHARDS, Section};
 use super::shapes::{Shape, Shapes, Topic};
 use super::tokens::for_each_token;
 
@@ -22,26 +23,6 @@ const KEYS_MAX: usize = 500_000;
 /// Memory for the tokens of a part. A part with more has no dictionary; it would be too large for its file anyway.
 const TOKEN_MEMORY_MAX: usize = 16 << 20;
 
-/// What is left out if a part exceeds its size, in this order.
-const DISPENSABLE: [&[Section]; 6] = {
-    use Section::*;
-    [
-        &[Ids],
-        &[Codes, CodePostings],
-        &[Trigrams],
-        &[Words, WordPostings],
-        &[KeyHashes, KeyPostings],
-        &[
-            Shapes,
-            ShapeColumn,
-            TimeColumn,
-            FrameColumn,
-            NodeNames,
-            NodeColumn,
-        ],
-    ]
-};
-
 /// Collects consecutive frames.
 pub(super) struct PartBuilder<'a> {
     rules: &'a Rules,
@@ -52,6 +33,8 @@ pub(super) struct PartBuilder<'a> {
     topic_numbers: Numbers,
     node_numbers: Numbers,
     node_names: Vec<String>,
+    /// One for each topic.
+    blocks: Vec<BlockCounter>,
     /// One for each topic; `None` once they have exceeded their memory.
     tokens: Option<Vec<TokenCollector>>,
     token_memory: usize,
@@ -75,7 +58,7 @@ struct Row {
 }
 
 impl<'a> PartBuilder<'a> {
-    pub(super) fn new(first: Index, rules: &'a Rules) -> PartBuilder<'a> {
+    pub(super) fn new(first: Index, rules: &'a Rules, layout: Layout) -> PartBuilder<'a> {
         PartBuilder {
             rules,
             header: PartHeader {
@@ -84,13 +67,15 @@ impl<'a> PartBuilder<'a> {
                 bytes: 0,
                 micros: (i64::MAX, i64::MIN),
                 is_readable: true,
-                rules: version_of(rules),
+                rules: rules.version(),
+                layout,
             },
             shapes: Shapes::default(),
             shape_numbers: Numbers::default(),
             topic_numbers: Numbers::default(),
             node_numbers: Numbers::default(),
             node_names: Vec::new(),
+            blocks: Vec::new(),
             tokens: Some(Vec::new()),
             token_memory: 0,
             events: Vec::new(),
@@ -155,9 +140,10 @@ impl<'a> PartBuilder<'a> {
         let id = event.id();
         let is_ulid = self.ids.push(&id);
         let topic_number = self.shapes.shapes[row.shape as usize].topic_number as usize;
-        let topic = &mut self.shapes.topics[topic_number];
-        let block = topic.events / BLOCK_EVENTS;
-        topic.events += 1;
+        self.blocks
+            .resize(self.shapes.topics.len(), BlockCounter::default());
+        let block = self.blocks[topic_number].next_block(number, self.header.layout);
+        self.shapes.topics[topic_number].places = self.blocks[topic_number].places;
         self.events.push(row);
 
         let Some(collectors) = &mut self.tokens else {
@@ -198,7 +184,8 @@ impl<'a> PartBuilder<'a> {
                 });
             });
             shapes.push(Shape {
-                fingerprint: (self.rules.fingerprint(&topic, &r#type) & !1) | u64::from(is_change),
+                fingerprint: (self.rules.fingerprint(&source, &topic, &r#type) & !1)
+                    | u64::from(is_change),
                 namespace: namespace.into_owned(),
                 topic: topic.into_owned(),
                 r#type: r#type.into_owned(),
@@ -211,26 +198,40 @@ impl<'a> PartBuilder<'a> {
 
     /// The part, with as many sections as fit into `bytes_max`.
     pub(super) fn finish(mut self, bytes_max: u64) -> (PartHeader, BySection<Bytes>) {
-        let mut sections = BySection::<Bytes>::default();
-        let mut set = |section: Section, mut bytes: Vec<u8>| {
-            bytes.shrink_to_fit();
-            sections[section as usize] = Some(bytes.into());
-        };
+        let (layout, mut sections) = (self.header.layout, BySection::new());
+        let mut set = |section, bytes| *sections.get_mut(section) = Some(layout.encode(bytes));
         if let Some(collectors) = self.tokens {
             let (mut words, mut codes) = Default::default();
             for (tokens, topic) in collectors.into_iter().zip(&mut self.shapes.topics) {
                 topic.tokens = tokens.write(&mut words, &mut codes);
             }
             set(Section::Trigrams, DictionaryWriter::trigrams(&words));
+            if layout == Layout::Compact {
+                let filters = code_grams::encode(DictionaryWriter::text(&codes));
+                for (shard, filter) in (0..SHARDS).zip(filters) {
+                    set(Section::CodeGrams(shard), filter);
+                }
+            }
             let ((words, word_postings), (codes, code_postings)) = (words.finish(), codes.finish());
             set(Section::Words, words);
             set(Section::WordPostings, word_postings);
             set(Section::Codes, codes);
             set(Section::CodePostings, code_postings);
         }
-        let (hashes, postings) = keys::encode(self.keys);
-        set(Section::KeyHashes, hashes);
-        set(Section::KeyPostings, postings);
+        self.keys.sort_unstable();
+        self.keys.dedup();
+        if layout == Layout::Compact {
+            for shard in 0..SHARDS {
+                set(
+                    Section::KeyShard(shard),
+                    keys::encode_shard(&self.keys, shard),
+                );
+            }
+        } else {
+            let (hashes, postings) = keys::encode(&self.keys);
+            set(Section::KeyHashes, hashes);
+            set(Section::KeyPostings, postings);
+        }
         set(Section::Ids, self.ids.finish());
         let first_second = self.header.micros.0.div_euclid(1_000_000);
         let column = |value: &dyn Fn(&Row) -> u64| Column::encode(self.events.iter().map(value));
@@ -251,17 +252,39 @@ impl<'a> PartBuilder<'a> {
             postcard::to_stdvec(&self.node_names).expect(encoded),
         );
 
-        for dispensable in DISPENSABLE {
-            let bytes: usize = sections.iter().flatten().map(Bytes::len).sum();
+        for dispensable in dispensable_sections() {
+            let bytes: usize = sections.values().map(Bytes::len).sum();
             if bytes as u64 > bytes_max {
                 for section in dispensable {
-                    sections[*section as usize].take_if(|bytes| !is_empty_id_list(*section, bytes));
+                    (sections.get_mut(section)).take_if(|bytes| !is_empty_id_list(section, bytes));
                 }
             }
         }
         self.header.events = self.events.len() as u32;
         (self.header, sections)
     }
+}
+
+/// What is left out if a part exceeds its size, in this order.
+fn dispensable_sections() -> [Vec<Section>; 7] {
+    use Section::*;
+    let key_shards = (0..SHARDS).map(KeyShard);
+    [
+        (0..SHARDS).map(CodeGrams).collect(),
+        vec![Ids],
+        vec![Codes, CodePostings],
+        vec![Trigrams],
+        vec![Words, WordPostings],
+        key_shards.chain([KeyHashes, KeyPostings]).collect(),
+        vec![
+            Shapes,
+            ShapeColumn,
+            TimeColumn,
+            FrameColumn,
+            NodeNames,
+            NodeColumn,
+        ],
+    ]
 }
 
 /// An empty list of IDs is always kept: it takes no space, and proves that no event has a ULID.

@@ -6,21 +6,28 @@ use std::sync::Arc;
 use lru::LruCache;
 use parking_lot::Mutex;
 
-use super::part::Section;
-
 /// Memory of an entry besides its value.
 const ENTRY_BYTES: u64 = 128;
 
+/// What an entry has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Key {
+    /// A section, by the ID of its part and its slot.
+    Section(u64, usize),
+    /// The parts of an archived segment, by the ID of its object.
+    Directory(u64),
+}
+
 type Value = Arc<dyn Any + Send + Sync>;
 
-/// Decoded sections by the ID of their part. Evicts the least recently used ones above a total size.
+/// Decoded sections, and directories of archived indexes. Evicts the least recently used ones above a total size.
 pub(super) struct SectionCache {
     bytes_max: u64,
     entries: Mutex<Entries>,
 }
 
 struct Entries {
-    values: LruCache<(u64, Section), (Value, u64)>,
+    values: LruCache<Key, (Value, u64)>,
     bytes: u64,
 }
 
@@ -39,12 +46,12 @@ impl SectionCache {
         self.entries.lock().bytes
     }
 
-    pub(super) fn get<T: Send + Sync + 'static>(&self, key: (u64, Section)) -> Option<Arc<T>> {
+    pub(super) fn get<T: Send + Sync + 'static>(&self, key: Key) -> Option<Arc<T>> {
         let value = Arc::clone(&self.entries.lock().values.get(&key)?.0);
         value.downcast().ok()
     }
 
-    pub(super) fn insert(&self, key: (u64, Section), value: Value, bytes: u64) {
+    pub(super) fn insert(&self, key: Key, value: Value, bytes: u64) {
         let mut entries = self.entries.lock();
         entries.bytes += bytes + ENTRY_BYTES;
         if let Some((_, replaced)) = entries.values.put(key, (value, bytes + ENTRY_BYTES)) {

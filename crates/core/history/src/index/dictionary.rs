@@ -15,13 +15,25 @@ use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 use memchr::memmem::Finder;
 
+use super::part::Layout;
 use super::postings::{PostingsWriter, STRIDE, push_table, split_table};
 use super::tokens::{Piece, is_code};
 
 /// Events of a topic that share their postings. Larger blocks make the index smaller, and questions read more.
 pub(super) const BLOCK_EVENTS: u32 = 32;
+/// With [`Layout::Compact`], a block also ends at each multiple of this number among the events of the part. Otherwise each
+/// event of a rare topic's block would be in another compressed block of lines.
+const SPAN_EVENTS: u32 = 128;
 /// Size of the set of trigrams. Dictionaries of real events set about a quarter of its bits.
 const TRIGRAM_BITS: usize = 1 << 16;
+
+/// Assigns the events of one topic to blocks.
+#[derive(Clone, Copy, Default)]
+pub(super) struct BlockCounter {
+    /// Each block has [`BLOCK_EVENTS`] places. Those of a block that ends early stay unused.
+    pub(super) places: u32,
+    span: u32,
+}
 
 /// Collects the tokens of one topic in one namespace.
 #[derive(Default)]
@@ -46,6 +58,27 @@ pub(super) struct DictionaryWriter {
     text: Vec<u8>,
     offsets: Vec<u32>,
     postings: PostingsWriter,
+}
+
+impl BlockCounter {
+    /// Begins with this block.
+    pub(super) fn at(block: u32) -> BlockCounter {
+        BlockCounter {
+            places: block * BLOCK_EVENTS,
+            span: 0,
+        }
+    }
+
+    /// The block of the topic's next event, which has this number in its part.
+    #[inline]
+    pub(super) fn next_block(&mut self, event: u32, layout: Layout) -> u32 {
+        if layout == Layout::Compact && self.span != event / SPAN_EVENTS {
+            self.span = event / SPAN_EVENTS;
+            self.places = self.places.next_multiple_of(BLOCK_EVENTS);
+        }
+        self.places += 1;
+        (self.places - 1) / BLOCK_EVENTS
+    }
 }
 
 impl KnownToken {
@@ -127,6 +160,11 @@ impl DictionaryWriter {
             bits[bit / 8] |= 1 << (bit % 8);
         }
         bits
+    }
+
+    /// The tokens, each with a newline.
+    pub(super) fn text(&self) -> &[u8] {
+        &self.text
     }
 
     /// The sections with the text and with the postings.

@@ -67,8 +67,8 @@ fn run(
     let mut maintenance = Maintenance::new(history, indexes);
     loop {
         let with_active = !pace.has_publishers() || indexes.had_question_within(QUESTIONS_TIME);
-        let has_worked =
-            maintenance.step(&rules.current(), with_active, &mut || pace.pause(history))?;
+        let mut pause = || pace.pause(history, indexes.awaited().is_some());
+        let has_worked = maintenance.step(&rules.current(), with_active, &mut pause)?;
         if !has_worked {
             pace.wait(ROUND_INTERVAL, history)?;
         }

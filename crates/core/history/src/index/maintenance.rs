@@ -16,10 +16,10 @@ use tidings_timeline::{HistoryError, HistoryReader, Segment};
 use tracing::warn;
 
 use super::builder::PartBuilder;
-use super::file::{self, FOLDER, FileError, FileWriter, PART_OVERHEAD_BYTES};
-use super::indexes::{IndexStatus, Indexes};
+use super::file::{self, FOLDER, FileError, FileWriter};
+use super::indexes::{IndexStatus, Indexes, Outcome};
 use super::pace::Stopped;
-use super::part::{Part, Parts, Section, Storage};
+use super::part::{Layout, Part, Parts, Section, Storage};
 use crate::lines::split_lines;
 use crate::question::Order;
 
@@ -60,6 +60,8 @@ pub(super) struct Maintenance<'a> {
     /// By their first frame. `None` until the folder was read.
     segments: Option<BTreeMap<Index, IndexedSegment>>,
     damaged_files: u64,
+    /// For new files.
+    layout: Layout,
 }
 
 struct IndexedSegment {
@@ -73,6 +75,12 @@ struct IndexedSegment {
     failure: Option<(Instant, String)>,
 }
 
+impl IndexedSegment {
+    fn has_compact_file(&self) -> bool {
+        (self.parts.first()).is_some_and(|part| part.header.layout == Layout::Compact)
+    }
+}
+
 impl<'a> Maintenance<'a> {
     pub(super) fn new(history: &'a dyn HistoryReader, indexes: &'a Indexes) -> Maintenance<'a> {
         Maintenance {
@@ -81,10 +89,12 @@ impl<'a> Maintenance<'a> {
             folder: indexes.config.data_dir.join(FOLDER),
             segments: None,
             damaged_files: 0,
+            layout: Layout::Plain,
         }
     }
 
-    /// Builds one index, the newest that is missing or outdated. Returns whether there was one.
+    /// Builds one index, the next that the uploader needs, or else the newest that is missing or outdated.
+    /// Returns whether there was one.
     pub(super) fn step(
         &mut self,
         rules: &Rules,
@@ -92,10 +102,16 @@ impl<'a> Maintenance<'a> {
         pause: Pause<'_>,
     ) -> Result<bool, Stopped> {
         let mut segments = self.current_segments();
+        self.choose_layout(&segments);
         self.publish(&segments, rules);
-        let mut newest_first = segments.values_mut().rev();
-        let next = newest_first
-            .find(|it| self.needs_work(it, rules) && (with_active || it.segment.is_sealed));
+        let needs_work = |(_, it): &(&Index, &IndexedSegment)| {
+            self.needs_work(it, rules) && (with_active || it.segment.is_sealed)
+        };
+        let awaited =
+            (self.indexes.awaited()).and_then(|first| segments.range(first..).find(needs_work));
+        let next = awaited.or_else(|| segments.iter().rev().find(needs_work));
+        let next = next.map(|(first, _)| *first);
+        let next = next.and_then(|first| segments.get_mut(&first));
         let has_work = next.is_some();
         if let Some(indexed) = next {
             let built = match indexed.segment.is_sealed {
@@ -103,7 +119,7 @@ impl<'a> Maintenance<'a> {
                 false => self.extend_active(indexed, rules, pause),
             };
             indexed.failure = match built {
-                // Retention has removed the segment.
+                // Retention has removed the segment, or it is only in the archive now.
                 Ok(()) | Err(BuildError::History(HistoryError::Gap { .. })) => None,
                 Err(BuildError::Stopped) => return Err(Stopped),
                 Err(error) => {
@@ -122,6 +138,18 @@ impl<'a> Maintenance<'a> {
         }
         self.segments = Some(segments);
         Ok(has_work)
+    }
+
+    /// Keeps the layout that earlier versions read until the operator enables compression or the archive.
+    fn choose_layout(&mut self, segments: &BTreeMap<Index, IndexedSegment>) {
+        let is_compact = |it: &IndexedSegment| {
+            it.has_compact_file() || self.history.is_compressed(it.segment.first)
+        };
+        if self.layout == Layout::Plain
+            && (self.indexes.has_uploader() || segments.values().any(is_compact))
+        {
+            self.layout = Layout::Compact;
+        }
     }
 
     /// Matches the known indexes with the segments that the history has now.
@@ -170,7 +198,7 @@ impl<'a> Maintenance<'a> {
     fn open(&mut self, segment: Segment) -> IndexedSegment {
         let parts = match file::open(&file::path_of(&self.folder, segment.first)) {
             Ok((described, parts)) if described == segment => parts,
-            Ok(_) | Err(FileError::Io(_)) => Vec::new(),
+            Ok(_) | Err(FileError::Io(_) | FileError::Archive(_)) => Vec::new(),
             Err(FileError::Format | FileError::Checksum { .. }) => {
                 self.damaged_files += 1;
                 Vec::new()
@@ -210,6 +238,7 @@ impl<'a> Maintenance<'a> {
             (indexed.failure.as_ref()).is_some_and(|(time, _)| time.elapsed() < RETRY_TIME);
         let is_outdated = indexed.parts.iter().any(|it| self.is_outdated(it, rules));
         let is_incomplete = match indexed.segment.is_sealed {
+            true if self.layout == Layout::Compact => !indexed.has_compact_file(),
             true => !indexed.has_file,
             false => {
                 let memory: u64 = indexed.parts.iter().map(|it| it.index_bytes()).sum();
@@ -223,7 +252,7 @@ impl<'a> Maintenance<'a> {
 
     /// Whether rules for the events of a part have changed.
     fn is_outdated(&self, part: &Arc<Part>, rules: &Rules) -> bool {
-        let reader = self.indexes.reader(Arc::clone(part));
+        let reader = self.indexes.reader(Arc::clone(part), self.history);
         matches!(reader.has_rules(rules), Ok(false))
     }
 
@@ -238,12 +267,13 @@ impl<'a> Maintenance<'a> {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error.into()),
             _ => {}
         }
-        let mut writer = FileWriter::create(&self.folder, segment)?;
+        let mut writer = FileWriter::create(&self.folder, segment, self.layout)?;
         let mut next = segment.first;
         while next < segment.end {
-            let builder = self.build_part(next..segment.end, rules, pause)?;
+            let builder = self.build_part(next..segment.end, rules, self.layout, pause)?;
             let share = builder.header().bytes * self.indexes.config.percent_max / 100;
-            let (header, sections) = builder.finish(share.saturating_sub(PART_OVERHEAD_BYTES));
+            let (header, sections) =
+                builder.finish(share.saturating_sub(self.layout.part_overhead_bytes()));
             next = header.frames.end;
             writer.push(header, sections)?;
         }
@@ -273,7 +303,7 @@ impl<'a> Maintenance<'a> {
         let first = parts
             .last()
             .map_or(segment.first, |it| it.header.frames.end);
-        let builder = self.build_part(first..segment.end, rules, pause)?;
+        let builder = self.build_part(first..segment.end, rules, Layout::Plain, pause)?;
         let share = builder.header().bytes * ACTIVE_PERCENT_MAX / 100;
         let (header, sections) = builder.finish(share);
         let part = Part::new(header, Storage::Memory(sections));
@@ -288,11 +318,16 @@ impl<'a> Maintenance<'a> {
         &self,
         frames: Range<Index>,
         rules: &'r Rules,
+        layout: Layout,
         pause: Pause<'_>,
     ) -> Result<PartBuilder<'r>, BuildError> {
-        let mut builder = PartBuilder::new(frames.start, rules);
+        let mut builder = PartBuilder::new(frames.start, rules, layout);
         while builder.header().frames.end < frames.end && !builder.is_full() {
             let next = builder.header().frames.end.get();
+            let oldest = self.history.oldest_local();
+            if next < oldest.get() {
+                return Err(HistoryError::Gap { oldest }.into());
+            }
             let end = frames.end.get().min(next + READ_FRAMES_MAX);
             let wanted: Vec<Index> = (next..end).map(Index).collect();
             let (lines, count) = self.history.read_stored(&wanted, READ_BYTES)?;
@@ -315,7 +350,13 @@ impl<'a> Maintenance<'a> {
             damaged_files: self.damaged_files,
             ..IndexStatus::default()
         };
+        let mut outcomes = BTreeMap::new();
         for indexed in segments.values() {
+            if indexed.has_compact_file() {
+                outcomes.insert(indexed.segment.first, Outcome::Built);
+            } else if indexed.segment.is_sealed && indexed.failure.is_some() {
+                outcomes.insert(indexed.segment.first, Outcome::Failed);
+            }
             status.unindexed_bytes += indexed.segment.bytes;
             for part in &indexed.parts {
                 match indexed.has_file {
@@ -335,6 +376,7 @@ impl<'a> Maintenance<'a> {
             }
         }
         let parts = segments.values().flat_map(|it| it.parts.iter().cloned());
-        self.indexes.publish(Parts(parts.collect()), status);
+        self.indexes
+            .publish(Parts(parts.collect()), outcomes, status);
     }
 }

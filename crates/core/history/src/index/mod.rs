@@ -14,12 +14,17 @@
 //! | keys | for the hash of each key, filter key and key of a relation, its events |
 //! | words, codes | for each token of the events' texts, the blocks of events that have it |
 //! | IDs | the generated IDs, which searches match too |
+//! | filter of codes | the sequences of eight characters in the codes |
+//!
+//! With compression or an archive, indexes have a compact layout. The uploader stores such a file in the segment's object,
+//! and questions read single sections of it from there.
 //!
 //! Each topic of each namespace has a dictionary of its own. A caller's question uses only those of topics that it may
 //! read entirely, so the time of an answer does not depend on the content of hidden events.
 
 mod builder;
 mod cache;
+mod code_grams;
 mod column;
 mod dictionary;
 mod file;

@@ -18,6 +18,8 @@ const BUSY_CORES: f64 = 0.3;
 const BUSY_TIME_MIN: Duration = Duration::from_secs(1);
 /// While the server is busy, the indexer pauses this many times as long as it works.
 const PAUSE_FACTOR: u32 = 60;
+/// The same while an upload waits for an index. The archive must keep up with the publishers, or the disk fills.
+const PAUSE_FACTOR_FOR_UPLOAD: u32 = 1;
 
 /// The agent stops, and so must the indexer.
 #[derive(Debug)]
@@ -57,9 +59,17 @@ impl Pace {
     }
 
     /// Called after each piece of work. Pauses if the server is busy.
-    pub(super) fn pause(&mut self, history: &dyn HistoryReader) -> Result<(), Stopped> {
+    pub(super) fn pause(
+        &mut self,
+        history: &dyn HistoryReader,
+        is_awaited: bool,
+    ) -> Result<(), Stopped> {
         let used = cpu_time(ClockId::ThreadCPUTime);
-        let mut owed = used.saturating_sub(self.paid) * PAUSE_FACTOR;
+        let factor = match is_awaited {
+            true => PAUSE_FACTOR_FOR_UPLOAD,
+            false => PAUSE_FACTOR,
+        };
+        let mut owed = used.saturating_sub(self.paid) * factor;
         self.paid = used;
         self.wait(Duration::ZERO, history)?;
         while Instant::now() < self.busy_until && !owed.is_zero() {

@@ -7,10 +7,28 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use tidings_event::{Index, Rules};
+use tidings_event::Index;
+use tidings_timeline::ArchivedSegment;
 
-/// The sections of a part. Their order is part of the file format.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+/// Number of the sections among which a [`Layout::Compact`] part divides its keys, and its filter of codes. A question
+/// about one key reads one of them.
+pub(super) const SHARDS: u8 = 16;
+/// Number of the sections that a [`Layout::Plain`] part can have.
+pub(super) const PLAIN_SECTIONS: usize = 14;
+
+/// The format of a part.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Layout {
+    /// For plain segments. Earlier versions of tidings read it.
+    #[default]
+    Plain,
+    /// For compressed and archived segments, where each read is expensive. Its sections are compressed, it has shards,
+    /// and its postings are more precise.
+    Compact,
+}
+
+/// The sections of a part.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Section {
     Shapes,
     ShapeColumn,
@@ -26,10 +44,14 @@ pub(super) enum Section {
     Codes,
     CodePostings,
     Ids,
+    /// In place of `KeyHashes` and `KeyPostings`.
+    KeyShard(u8),
+    CodeGrams(u8),
 }
 
-/// One value for each [`Section`]. `None` if it was left out to keep the index small.
-pub(super) type BySection<T> = [Option<T>; Section::Ids as usize + 1];
+/// A value for each [`Section`] that a part has. Some are left out to keep the index small.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct BySection<T>(pub(super) Vec<Option<T>>);
 
 /// What is known about a part without loading a section.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -42,8 +64,11 @@ pub(super) struct PartHeader {
     pub(super) micros: (i64, i64),
     /// Whether `make_readable` changes none of its lines, so that readers can skip that check.
     pub(super) is_readable: bool,
-    /// The [`version_of`] the rules that gave severities, nodes and sentences.
+    /// The version of the rules that gave severities, nodes and sentences.
     pub(super) rules: u64,
+    /// Files have it in their trailer.
+    #[serde(skip)]
+    pub(super) layout: Layout,
 }
 
 /// Where a section is in its file.
@@ -59,6 +84,7 @@ pub(super) struct Extent {
 pub(super) enum Storage {
     Memory(BySection<Bytes>),
     File(Arc<PathBuf>, BySection<Extent>),
+    Archive(ArchivedSegment, BySection<Extent>),
 }
 
 /// The index of consecutive frames.
@@ -82,6 +108,50 @@ pub(crate) struct Unusable;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Parts(pub(super) Arc<[Arc<Part>]>);
 
+impl Section {
+    /// Its place in a directory. Part of the file format.
+    pub(super) fn slot(self) -> usize {
+        match self {
+            Section::Shapes => 0,
+            Section::ShapeColumn => 1,
+            Section::TimeColumn => 2,
+            Section::FrameColumn => 3,
+            Section::NodeNames => 4,
+            Section::NodeColumn => 5,
+            Section::KeyHashes => 6,
+            Section::KeyPostings => 7,
+            Section::Words => 8,
+            Section::WordPostings => 9,
+            Section::Trigrams => 10,
+            Section::Codes => 11,
+            Section::CodePostings => 12,
+            Section::Ids => 13,
+            Section::KeyShard(shard) => PLAIN_SECTIONS + usize::from(shard),
+            Section::CodeGrams(shard) => PLAIN_SECTIONS + usize::from(SHARDS + shard),
+        }
+    }
+}
+
+impl<T> BySection<T> {
+    pub(super) fn new() -> BySection<T> {
+        BySection(Vec::new())
+    }
+
+    pub(super) fn get(&self, section: Section) -> Option<&T> {
+        self.0.get(section.slot())?.as_ref()
+    }
+
+    pub(super) fn get_mut(&mut self, section: Section) -> &mut Option<T> {
+        let length = self.0.len().max(section.slot() + 1);
+        self.0.resize_with(length, || None);
+        &mut self.0[section.slot()]
+    }
+
+    pub(super) fn values(&self) -> impl Iterator<Item = &T> {
+        self.0.iter().flatten()
+    }
+}
+
 impl Part {
     pub(super) fn new(header: PartHeader, storage: Storage) -> Arc<Part> {
         static NEXT_ID: AtomicU64 = AtomicU64::new(0);
@@ -96,8 +166,10 @@ impl Part {
 
     pub(super) fn has(&self, section: Section) -> bool {
         match &self.storage {
-            Storage::Memory(sections) => sections[section as usize].is_some(),
-            Storage::File(_, sections) => sections[section as usize].is_some(),
+            Storage::Memory(sections) => sections.get(section).is_some(),
+            Storage::File(_, extents) | Storage::Archive(_, extents) => {
+                extents.get(section).is_some()
+            }
         }
     }
 
@@ -108,15 +180,12 @@ impl Part {
     /// The size of its sections.
     pub(super) fn index_bytes(&self) -> u64 {
         match &self.storage {
-            Storage::Memory(sections) => sections.iter().flatten().map(|it| it.len() as u64).sum(),
-            Storage::File(_, sections) => sections.iter().flatten().map(|it| it.bytes as u64).sum(),
+            Storage::Memory(sections) => sections.values().map(|it| it.len() as u64).sum(),
+            Storage::File(_, extents) | Storage::Archive(_, extents) => {
+                extents.values().map(|it| it.bytes as u64).sum()
+            }
         }
     }
-}
-
-/// A number that changes with any rule: a registered one, or a built-in one after an upgrade.
-pub(super) fn version_of(rules: &Rules) -> u64 {
-    rules.id() ^ rules.fingerprint("", "")
 }
 
 impl Parts {

@@ -17,6 +17,10 @@ pub(crate) struct Plan<'a> {
     pub(super) content: Condition,
     /// The range of `Time`, in microseconds since 1970.
     pub(super) micros: Range<i64>,
+    /// Whether the keys in `content` include those of relations, which rules give.
+    pub(crate) has_relations: bool,
+    /// Whether the caller uses the severities, nodes or changes that the index has for certain matches.
+    pub(crate) uses_derived_values: bool,
 }
 
 /// Whether events match.
@@ -40,6 +44,8 @@ impl<'a> Plan<'a> {
             address: question.filter.address_condition(),
             content: question.filter.content_condition(),
             micros: question.micros(),
+            has_relations: false,
+            uses_derived_values: false,
         }
     }
 
@@ -51,6 +57,11 @@ impl<'a> Plan<'a> {
 
     pub(crate) fn rules(&self) -> &Rules {
         self.filter.rules()
+    }
+
+    /// Whether events from this range of microseconds, which includes its end, can have the question's times.
+    pub(crate) fn overlaps(&self, (earliest, latest): (i64, i64)) -> bool {
+        latest >= self.micros.start && earliest < self.micros.end
     }
 
     /// Whether the conditions, apart from the times, rule out nothing.
@@ -65,8 +76,9 @@ impl<'a> Plan<'a> {
     }
 }
 
-/// Whether the events of a shape meet a condition.
-pub(super) fn shape_match(condition: &Condition, shape: &Shape) -> Match {
+/// Whether the events of a shape meet a condition. `is_current` is false if their rules have changed since the index
+/// was built.
+pub(super) fn shape_match(condition: &Condition, shape: &Shape, is_current: bool) -> Match {
     let text_of = |attribute: &Attribute| match attribute {
         Attribute::Namespace => Some(&shape.namespace),
         Attribute::Topic => Some(&shape.topic),
@@ -75,13 +87,17 @@ pub(super) fn shape_match(condition: &Condition, shape: &Shape) -> Match {
         Attribute::Node => None,
     };
     match condition {
-        Condition::All(all) => {
-            (all.iter().map(|it| shape_match(it, shape)).min()).unwrap_or(Match::Yes)
-        }
-        Condition::Any(any) => {
-            (any.iter().map(|it| shape_match(it, shape)).max()).unwrap_or(Match::No)
-        }
-        Condition::Not(condition) => match shape_match(condition, shape) {
+        Condition::All(all) => (all
+            .iter()
+            .map(|it| shape_match(it, shape, is_current))
+            .min())
+        .unwrap_or(Match::Yes),
+        Condition::Any(any) => (any
+            .iter()
+            .map(|it| shape_match(it, shape, is_current))
+            .max())
+        .unwrap_or(Match::No),
+        Condition::Not(condition) => match shape_match(condition, shape, is_current) {
             Match::No => Match::Yes,
             Match::Maybe => Match::Maybe,
             Match::Yes => Match::No,
@@ -92,6 +108,7 @@ pub(super) fn shape_match(condition: &Condition, shape: &Shape) -> Match {
         Condition::Contains(attribute, needle) => {
             text_of(attribute).map_or(Match::Maybe, |it| Match::from(needle.is_in(it)))
         }
+        Condition::AtLeast(_) | Condition::IsChange if !is_current => Match::Maybe,
         Condition::AtLeast(severity) => Match::from(shape.severity() >= *severity),
         Condition::IsChange => Match::from(shape.is_change()),
         Condition::Unknown | Condition::Key(_) | Condition::Text(_) => Match::Maybe,

@@ -1,5 +1,6 @@
 //! Loads the sections of one part.
 
+use std::cell::OnceCell;
 use std::fs::File;
 use std::ops::Range;
 use std::sync::Arc;
@@ -9,12 +10,13 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use tidings_error_chain::error_chain;
 use tidings_event::Rules;
+use tidings_timeline::{ArchivedSegment, HistoryError, HistoryReader};
 use tracing::warn;
 
-use super::cache::SectionCache;
+use super::cache::{Key, SectionCache};
 use super::column::{Column, FrameColumn};
-use super::file::{FileError, read_extent};
-use super::part::{Part, Section, Storage, Unusable, version_of};
+use super::file::{FileError, read_extent, read_range};
+use super::part::{Part, Section, Storage, Unusable};
 use super::shapes::Shapes;
 
 /// How many times larger decoded lists of short texts are than their sections.
@@ -24,9 +26,16 @@ const DECODED_FACTOR: u64 = 5;
 pub(crate) struct PartReader<'a> {
     pub(super) part: Arc<Part>,
     pub(super) cache: &'a SectionCache,
+    pub(super) history: &'a dyn HistoryReader,
+    pub(super) archive_failure: OnceCell<HistoryError>,
 }
 
 impl PartReader<'_> {
+    /// Why the archive has not returned a section. Reading the frames instead would fail too, or download all of them.
+    pub(crate) fn archive_failure(&self) -> Option<&HistoryError> {
+        self.archive_failure.get()
+    }
+
     /// Whether readers can skip `make_readable` for the part's lines.
     pub(crate) fn is_readable(&self) -> bool {
         self.part.header.is_readable
@@ -39,14 +48,14 @@ impl PartReader<'_> {
     }
 
     /// Whether its severities, nodes and sentences are those that these rules give.
-    pub(crate) fn has_rules(&self, rules: &Rules) -> Result<bool, Unusable> {
+    pub(super) fn has_rules(&self, rules: &Rules) -> Result<bool, Unusable> {
         let agreeing = &self.part.agreeing_rules;
-        if agreeing.load(Ordering::Relaxed) == version_of(rules) {
+        if agreeing.load(Ordering::Relaxed) == rules.version() {
             return Ok(true);
         }
         let agree = self.shapes()?.shapes.iter().all(|it| it.has_rules(rules));
         if agree {
-            agreeing.store(version_of(rules), Ordering::Relaxed);
+            agreeing.store(rules.version(), Ordering::Relaxed);
         }
         Ok(agree)
     }
@@ -90,7 +99,7 @@ impl PartReader<'_> {
         if matches!(self.part.storage, Storage::Memory(_)) {
             return self.load(section);
         }
-        let key = (self.part.id, section);
+        let key = Key::Section(self.part.id, section.slot());
         if let Some(bytes) = self.cache.get::<Bytes>(key) {
             return Ok(Bytes::clone(&bytes));
         }
@@ -107,7 +116,7 @@ impl PartReader<'_> {
     where
         T: DeserializeOwned + Send + Sync + 'static,
     {
-        let key = (self.part.id, section);
+        let key = Key::Section(self.part.id, section.slot());
         if let Some(value) = self.cache.get(key) {
             return Ok(value);
         }
@@ -120,14 +129,27 @@ impl PartReader<'_> {
     }
 
     fn load(&self, section: Section) -> Result<Bytes, Unusable> {
-        match &self.part.storage {
-            Storage::Memory(sections) => sections[section as usize].clone().ok_or(Unusable),
-            Storage::File(..) if self.part.is_damaged() => Err(Unusable),
-            Storage::File(path, extents) => {
-                let extent = extents[section as usize].ok_or(Unusable)?;
-                let file = File::open(&**path).map_err(FileError::from);
-                (file.and_then(|file| read_extent(&file, extent))).map_err(|it| self.damaged(&it))
+        let stored = match &self.part.storage {
+            Storage::Memory(sections) => return sections.get(section).cloned().ok_or(Unusable),
+            _ if self.part.is_damaged() || self.archive_failure().is_some() => {
+                return Err(Unusable);
             }
+            Storage::File(path, extents) => read_extent(
+                &|range| read_range(&File::open(&**path)?, range),
+                *extents.get(section).ok_or(Unusable)?,
+            ),
+            Storage::Archive(segment, extents) => read_extent(
+                &|range| Ok(self.history.read_search_index(segment, range)?),
+                *extents.get(section).ok_or(Unusable)?,
+            ),
+        };
+        match stored.and_then(|stored| self.part.header.layout.decode(stored)) {
+            Ok(bytes) => Ok(bytes),
+            Err(FileError::Archive(error)) => {
+                self.archive_failure.get_or_init(|| error);
+                Err(Unusable)
+            }
+            Err(error) => Err(self.damaged(&error)),
         }
     }
 
@@ -136,10 +158,20 @@ impl PartReader<'_> {
         // Retention removes files while questions use them.
         let is_removed =
             matches!(error, FileError::Io(it) if it.kind() == std::io::ErrorKind::NotFound);
-        if let (Storage::File(path, _), false) = (&self.part.storage, was_known || is_removed) {
-            let (path, error) = (path.display(), error_chain(error));
-            warn!(%path, %error, "an index of the history is damaged; questions are slower until it is built again");
+        match &self.part.storage {
+            _ if was_known || is_removed => {}
+            Storage::Memory(_) => {}
+            Storage::File(path, _) => {
+                let (path, error) = (path.display(), error_chain(error));
+                warn!(%path, %error, "an index of the history is damaged; questions are slower until it is built again");
+            }
+            Storage::Archive(segment, _) => warn_of_archived_index(segment, error),
         }
         Unusable
     }
+}
+
+pub(super) fn warn_of_archived_index(segment: &ArchivedSegment, error: &FileError) {
+    let (first, error) = (segment.frames.start, error_chain(error));
+    warn!(%first, %error, "the index of an archived segment is unusable, so questions download the segment; run `tidings archive verify`");
 }

@@ -28,7 +28,8 @@ pub(crate) struct Shape {
 pub(super) struct Topic {
     /// One of its shapes, which has the names.
     pub(super) shape: u32,
-    pub(super) events: u32,
+    /// See `BlockCounter`.
+    pub(super) places: u32,
     /// Its ranges in the texts of the dictionaries of words and of codes.
     pub(super) tokens: [Range<u32>; 2],
 }
@@ -50,7 +51,12 @@ impl Shape {
     }
 
     pub(super) fn has_rules(&self, rules: &Rules) -> bool {
-        self.fingerprint >> 1 == rules.fingerprint(&self.topic, &self.r#type) >> 1
+        self.fingerprint >> 1 == rules.fingerprint(&self.source, &self.topic, &self.r#type) >> 1
+    }
+
+    /// Whether the rules can give its events a sentence, subject or node with a word that they do not have themselves.
+    pub(super) fn may_get_word(&self, word: &str, rules: &Rules) -> bool {
+        rules.may_add_word(&self.source, &self.topic, &self.r#type, word)
     }
 
     pub(super) fn encode_severity(severity: Severity) -> u8 {
@@ -64,6 +70,6 @@ impl Shape {
 
 impl Topic {
     pub(super) fn blocks(&self) -> usize {
-        self.events.div_ceil(BLOCK_EVENTS) as usize
+        self.places.div_ceil(BLOCK_EVENTS) as usize
     }
 }

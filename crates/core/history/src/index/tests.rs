@@ -1,5 +1,6 @@
 //! Compares answers from indexes with a plain pass over all events.
 
+mod archived;
 mod examples;
 mod memory_history;
 
@@ -199,6 +200,106 @@ fn by(fields: &[&str]) -> Grouping {
     }
 }
 
+/// A question, its grouping, the size of its pages, and whether each request has no time.
+type Request = (Question, Grouping, usize, bool);
+
+fn questions() -> impl Strategy<Value = Vec<Request>> {
+    prop::collection::vec(
+        (
+            question(),
+            grouping(),
+            1..60_usize,
+            prop::bool::weighted(0.25),
+        ),
+        40,
+    )
+}
+
+/// Two sealed segments and an active one.
+fn history_of(frames: &[Vec<String>]) -> MemoryHistory {
+    let history = MemoryHistory::default();
+    for (number, events) in frames.iter().enumerate() {
+        history.push(events);
+        if number == 30 || number == 280 {
+            history.seal();
+        }
+    }
+    history
+}
+
+fn compare_with_plain_scan(
+    indexed: &Indexed,
+    questions: Vec<Request>,
+) -> Result<(), TestCaseError> {
+    for (question, grouping, frames_max, is_in_a_hurry) in questions {
+        let time_max = if is_in_a_hurry {
+            Duration::ZERO
+        } else {
+            Duration::MAX
+        };
+        let (mut events, mut cells) = (Vec::new(), Cells::new());
+        indexed.for_each_match(&question, |event| {
+            events.push(event.raw().to_owned());
+            let value = |field: &tidings_event::GroupField| {
+                let mut value = Vec::new();
+                field.push_value(event, question.filter.rules(), &mut value);
+                String::from_utf8(value).unwrap()
+            };
+            let step = grouping.steps.map(|steps| {
+                let (micros, length) = (
+                    event.time().as_unix_micros(),
+                    i64::from(steps.seconds) * 1_000_000,
+                );
+                Timestamp::from_unix_micros(
+                    micros - (micros - steps.origin * 1_000_000).rem_euclid(length),
+                )
+            });
+            let values: Vec<String> = grouping.by.iter().map(value).collect();
+            *cells.entry((values.join(","), step)).or_default() += 1;
+        });
+        prop_assert_eq!(
+            indexed.paged(&question, frames_max, time_max),
+            events,
+            "{:?}",
+            question
+        );
+        prop_assert_eq!(
+            indexed.counted(&question, &grouping, time_max).0,
+            cells,
+            "{:?} {:?}",
+            question,
+            grouping
+        );
+        let facets = indexed
+            .past
+            .count_facets(&question, &grouping.by, &Limit::none())
+            .unwrap();
+        for (field, facet) in grouping.by.iter().zip(facets) {
+            let filter = question
+                .filter
+                .clone()
+                .with_values(question.filter.values().without(field));
+            let by_field = Grouping {
+                by: vec![field.clone()],
+                steps: None,
+            };
+            let plain = Past::new(Arc::clone(&indexed.history) as _);
+            let expected = plain
+                .count(
+                    &Question {
+                        filter,
+                        ..question.clone()
+                    },
+                    &by_field,
+                    &Limit::none(),
+                )
+                .unwrap();
+            prop_assert_eq!(facet.groups, expected.groups, "{:?} {}", question, field);
+        }
+    }
+    Ok(())
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 6, max_shrink_iters: 200, ..ProptestConfig::default() })]
 
@@ -207,45 +308,11 @@ proptest! {
         frames in frames(),
         percent_max in prop::sample::select(&[1_000, 1_000, 1_000, 35, 25, 12, 1][..]),
         removed in 0..2_usize,
-        questions in prop::collection::vec((question(), grouping(), 1..60_usize, prop::bool::weighted(0.25)), 40),
+        questions in questions(),
     ) {
-        let history = MemoryHistory::default();
-        for (number, events) in frames.iter().enumerate() {
-            history.push(events);
-            if number == 30 || number == 280 {
-                history.seal();
-            }
-        }
-        let indexed = Indexed::new(history, percent_max);
+        let indexed = Indexed::new(history_of(&frames), percent_max);
         indexed.history.remove_segments(removed);
-        for (question, grouping, frames_max, is_in_a_hurry) in questions {
-            let time_max = if is_in_a_hurry { Duration::ZERO } else { Duration::MAX };
-            let (mut events, mut cells) = (Vec::new(), Cells::new());
-            indexed.for_each_match(&question, |event| {
-                events.push(event.raw().to_owned());
-                let value = |field: &tidings_event::GroupField| {
-                    let mut value = Vec::new();
-                    field.push_value(event, question.filter.rules(), &mut value);
-                    String::from_utf8(value).unwrap()
-                };
-                let step = grouping.steps.map(|steps| {
-                    let (micros, length) = (event.time().as_unix_micros(), i64::from(steps.seconds) * 1_000_000);
-                    Timestamp::from_unix_micros(micros - (micros - steps.origin * 1_000_000).rem_euclid(length))
-                });
-                let values: Vec<String> = grouping.by.iter().map(value).collect();
-                *cells.entry((values.join(","), step)).or_default() += 1;
-            });
-            prop_assert_eq!(indexed.paged(&question, frames_max, time_max), events, "{:?}", question);
-            prop_assert_eq!(indexed.counted(&question, &grouping, time_max).0, cells, "{:?} {:?}", question, grouping);
-            let facets = indexed.past.count_facets(&question, &grouping.by, &Limit::none()).unwrap();
-            for (field, facet) in grouping.by.iter().zip(facets) {
-                let filter = question.filter.clone().with_values(question.filter.values().without(field));
-                let by_field = Grouping { by: vec![field.clone()], steps: None };
-                let plain = Past::new(Arc::clone(&indexed.history) as _);
-                let expected = plain.count(&Question { filter, ..question.clone() }, &by_field, &Limit::none()).unwrap();
-                prop_assert_eq!(facet.groups, expected.groups, "{:?} {}", question, field);
-            }
-        }
+        compare_with_plain_scan(&indexed, questions)?;
     }
 }
 
@@ -348,17 +415,15 @@ fn changed_rules_apply_at_once_and_rebuild_only_the_indexes_that_they_concern() 
     assert_eq!(indexed.build(&mut maintenance, &rules_for("Other")), 0);
 
     let with_rules = |text| Question::new(search(text).filter.with_rules(rules_for("T")));
-    for read in [2_000, 32] {
-        assert_eq!(
-            indexed.find(&with_rules("wombat quokka")),
-            (vec![700], read)
-        );
+    for (read, rebuilt) in [(2_000, 4), (0, 0)] {
+        assert_eq!(indexed.find(&with_rules("wombat quokka")), (vec![700], 32));
         let (cells, _) = indexed.counted(&with_rules(""), &by(&["severity"]), Duration::MAX);
         assert_eq!(
             cells,
             Cells::from([((r#""error""#.to_owned(), None), 2_000)])
         );
-        indexed.build(&mut maintenance, &rules_for("T"));
+        assert_eq!(indexed.history.take_read_frames(), read);
+        assert_eq!(indexed.build(&mut maintenance, &rules_for("T")), rebuilt);
     }
 }
 

@@ -1,13 +1,11 @@
 //! Checks the index files of a data directory.
 
-use std::fs::{self, File};
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use tidings_error_chain::error_chain;
 
-use super::file::{self, FOLDER, FileError};
-use super::part::Storage;
+use super::file::{Directory, FOLDER, FileError};
 
 /// Damage in an index file. No events are lost by it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,7 +38,7 @@ pub fn verify_indexes(data_dir: &Path) -> io::Result<Vec<IndexFault>> {
             path: path.clone(),
             offset: match error {
                 FileError::Checksum { offset } => offset,
-                FileError::Io(_) | FileError::Format => 0,
+                FileError::Io(_) | FileError::Format | FileError::Archive(_) => 0,
             },
             what: format!("this index is unusable: {}", error_chain(&error)),
         })
@@ -49,13 +47,5 @@ pub fn verify_indexes(data_dir: &Path) -> io::Result<Vec<IndexFault>> {
 }
 
 fn verify_file(path: &Path) -> Result<(), FileError> {
-    let opened = File::open(path)?;
-    for part in file::open(path)?.1 {
-        if let Storage::File(_, extents) = &part.storage {
-            for extent in extents.iter().flatten() {
-                file::read_extent(&opened, *extent)?;
-            }
-        }
-    }
-    Ok(())
+    Directory::verify(&fs::read(path)?.into()).map(drop)
 }

@@ -48,6 +48,10 @@ impl EventTimes {
         }
         let from = times.start.as_unix_micros() - CLOCK_AHEAD_MICROS;
         let since = history.recorded_since(Timestamp::from_unix_micros(from));
+        // Other requests wait for this one, so it must not wait for the archive.
+        if since < history.oldest_local() {
+            return Ok(None);
+        }
         match self.extend(history, since) {
             Ok(true) => {}
             // Retention has removed frames in the meantime.
@@ -65,7 +69,7 @@ impl EventTimes {
 
     /// Adds blocks until they cover all frames from `since` on. Returns whether they do.
     fn extend(&mut self, history: &dyn HistoryReader, since: Index) -> Result<bool, HistoryError> {
-        let (oldest, end) = (history.oldest(), history.newest().next());
+        let (oldest, end) = (history.oldest_local(), history.newest().next());
         while self
             .blocks
             .front()

@@ -22,6 +22,8 @@ use crate::question::Question;
 
 /// How long the attempt to count exactly may take.
 const EXACT_TIME_MAX: Duration = Duration::from_millis(100);
+/// The same if the span reaches into the archive, where samples need more requests than the indexes do.
+const EXACT_TIME_MAX_WITH_ARCHIVE: Duration = Duration::from_secs(10);
 /// Bytes to read per step, about a thousand events. A longer step is sampled.
 const STEP_BYTES: usize = 256 << 10;
 /// The same for a search for words, which skips most lines.
@@ -101,7 +103,15 @@ impl RateSpan {
             by: vec![GroupField::Topic],
             steps: Some(Steps { seconds, origin: 0 }),
         };
-        let counts = past.count(&question, &grouping, &limit.renewed(EXACT_TIME_MAX))?;
+        let history = past.history();
+        let newest_archived = history.archived_segment(history.oldest_local().previous());
+        let time_max = match newest_archived {
+            Some(segment) if *segment.event_times.end() >= self.edge(0) => {
+                EXACT_TIME_MAX_WITH_ARCHIVE
+            }
+            _ => EXACT_TIME_MAX,
+        };
+        let counts = past.count(&question, &grouping, &limit.renewed(time_max))?;
         if !counts.searched.is_complete {
             return Ok(None);
         }

@@ -49,12 +49,19 @@ impl ChainExtender {
         let state = self.machine.view.load_full();
         let history = self.machine.history.lock().reader();
         let next = next_frame(&state).max(state.oldest);
-        let (Some(timeline), Some((first, last))) =
-            (state.timeline, history.sealed_segment_from(next))
-        else {
+        // The local files of an archived segment may be gone, and the catalog has its digest.
+        let archived = self.machine.tiers.catalog().find(next);
+        let archived = archived.map(|segment| SegmentDigest {
+            first: segment.first,
+            last: segment.end.previous(),
+            digest: segment.digest.to_string(),
+        });
+        let frames = archived.as_ref().map(|it| (it.first, it.last));
+        let frames = frames.or_else(|| history.sealed_segment_from(next));
+        let (Some(timeline), Some((first, last))) = (state.timeline, frames) else {
             return false;
         };
-        let known = self.hashed.take();
+        let known = archived.or(self.hashed.take());
         let segment = match known.filter(|known| (known.first, known.last) == (first, last)) {
             Some(segment) => segment,
             None => match hash(history, first, last).await {

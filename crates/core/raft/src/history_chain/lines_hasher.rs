@@ -1,5 +1,5 @@
 use data_encoding::HEXLOWER;
-use sha2::{Digest as _, Sha256};
+use ring::digest::{Context, SHA256};
 use tidings_event::{DigestFilter, Index};
 use tidings_timeline::{HistoryError, HistoryReader};
 
@@ -7,7 +7,8 @@ use tidings_timeline::{HistoryError, HistoryReader};
 pub struct LinesHasher {
     next: u64,
     last: u64,
-    hash: Sha256,
+    /// On processors without SHA instructions, `ring` is twice as fast as `sha2`.
+    hash: Context,
 }
 
 impl LinesHasher {
@@ -17,7 +18,7 @@ impl LinesHasher {
         LinesHasher {
             next: first.get(),
             last: last.get(),
-            hash: Sha256::new(),
+            hash: Context::new(&SHA256),
         }
     }
 
@@ -43,6 +44,6 @@ impl LinesHasher {
             self.next = if is_end { u64::MAX } else { read.next.get() };
         }
         let is_complete = self.next > self.last;
-        Ok(is_complete.then(|| HEXLOWER.encode(&self.hash.finalize_reset())))
+        Ok(is_complete.then(|| HEXLOWER.encode(self.hash.clone().finish().as_ref())))
     }
 }

@@ -19,7 +19,8 @@ use super::{
         memory_budget::MemoryBudget,
         message::{
             DiscoverResponse, DiscoveredServer, Greeting, Hello, HelloExtension, Rejection,
-            RejectionReason, Server, Stage, VERSION_IDS_PER_NAMESPACE, VERSION_MAX, VERSION_MIN,
+            RejectionReason, Server, Stage, VERSION_ARCHIVE, VERSION_IDS_PER_NAMESPACE,
+            VERSION_MAX, VERSION_MIN,
         },
     },
 };
@@ -321,6 +322,9 @@ impl LocalServer {
 
     /// The oldest protocol version whose servers can apply this server's log.
     fn version_min(&self) -> u8 {
+        if self.machine.tiers.catalog().location().is_some() {
+            return VERSION_ARCHIVE;
+        }
         match self.machine.view.load().ids_per_namespace {
             true => VERSION_IDS_PER_NAMESPACE,
             false => VERSION_MIN,

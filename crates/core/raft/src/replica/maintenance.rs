@@ -1,6 +1,6 @@
 use std::{sync::Arc, time::Duration};
 
-use openraft::{Raft, async_runtime::WatchReceiver};
+use openraft::{Raft, ReadPolicy, async_runtime::WatchReceiver};
 use parking_lot::Mutex;
 use tidings_event::Index;
 use tidings_timeline::CommandGroup;
@@ -44,6 +44,8 @@ pub(crate) struct Maintenance {
     pub machine: Arc<MachineShared>,
     pub queue: Arc<Queue>,
     pub disk: DiskLimits,
+    /// Whether this server has a bucket, which the timeline may not use yet.
+    pub has_bucket: bool,
     pub clock: Clock,
     pub space: DiskSpace,
     pub state_limit: Arc<StateLimit>,
@@ -160,7 +162,7 @@ impl Maintenance {
 
     /// As the leader, proposes the commands that retention requires.
     async fn trim_history(&self, short: bool) {
-        if !self.raft.is_leader() {
+        if !self.raft.is_leader() || self.has_archive() {
             return;
         }
         let settings = self.machine.view.load().settings.retention.clone();
@@ -173,6 +175,11 @@ impl Maintenance {
         );
         let oldest = oldest.filter(|&oldest| oldest > self.machine.view.load().oldest);
         if !seal && oldest.is_none() {
+            return;
+        }
+        // A new leader may not have applied the entry yet with which its predecessor attached an archive.
+        let confirmed = self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await;
+        if confirmed.is_err() || self.has_archive() {
             return;
         }
         let mut group = CommandGroup::new();
@@ -203,16 +210,13 @@ impl Maintenance {
         }
     }
 
+    /// With an archive, only its retention removes frames from the timeline.
+    fn has_archive(&self) -> bool {
+        self.has_bucket || self.machine.tiers.catalog().location().is_some()
+    }
+
     fn segments(&self) -> Vec<Segment> {
         let segments = self.machine.history.lock().segments();
-        let extent = |segment: tidings_store::SegmentInfo| Segment {
-            first: segment.first,
-            last: segment.last,
-            bytes: segment.bytes,
-            first_time: segment.first_time,
-            last_time: segment.last_time,
-            sealed: segment.sealed,
-        };
-        segments.into_iter().map(extent).collect()
+        segments.iter().map(Segment::from).collect()
     }
 }

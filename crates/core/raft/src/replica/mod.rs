@@ -1,9 +1,10 @@
 //! [`Replica`], the handle of a running server, with its start and its background tasks.
 
+mod archive;
 mod maintenance;
 pub(crate) mod members;
 mod no_peers;
-mod retention;
+pub(crate) mod retention;
 mod running;
 pub(crate) mod start;
 mod successor;
@@ -20,8 +21,7 @@ use openraft::{Raft, ServerState, async_runtime::WatchReceiver};
 use tidings_event::{Index, Timestamp};
 use tidings_store::StoreError;
 use tidings_timeline::{
-    Broker, CommandGroup, EncodedCommands, HistoryReader, Outcome, Settings, Stamper, StateView,
-    TimelineId,
+    Broker, CommandGroup, EncodedCommands, Outcome, Settings, Stamper, StateView, TimelineId,
 };
 use tokio::{
     runtime::Handle,
@@ -426,12 +426,11 @@ impl Replica {
         let RunningReplica {
             machine, counters, ..
         } = &*self.inner;
-        let (history_segments, history_bytes, frames_oldest) = {
+        let (segments, files) = {
             let history = machine.history.lock();
-            let segments = history.segments();
-            let bytes = segments.iter().map(|segment| segment.bytes).sum();
-            (segments.len(), bytes, history.reader().oldest())
+            (history.segments(), history.reader())
         };
+        let frames_oldest = machine.tiers.reader.oldest();
         let log = machine.log.range();
         let depth = self.inner.queue.depth();
         let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
@@ -461,8 +460,9 @@ impl Replica {
             snapshot_frame: machine.snapshot_frame(),
             frames_oldest,
             frames_newest: machine.view.load().index,
-            history_segments,
-            history_bytes,
+            history_segments: segments.len(),
+            history_bytes: segments.iter().map(|segment| segment.disk_bytes).sum(),
+            compression: self.inner.compressor.status(&files, &segments),
             queue_groups: depth.groups,
             queue_bytes: depth.bytes,
             in_flight: self.inner.in_flight_max - self.inner.in_flight.available_permits(),
@@ -613,6 +613,7 @@ impl Replica {
         let ended = tidings_platform::spawn_blocking(move || {
             machine.save();
             let synced = machine.history.lock().sync();
+            machine.history.lock().reader().stop_compressions();
             // Closing waits for threads that may still prepare log segments. Unlock the directory after that.
             machine.log.store().close();
             drop(data_dir);

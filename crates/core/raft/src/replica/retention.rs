@@ -1,6 +1,7 @@
 use std::time::Duration;
 
 use tidings_event::{Index, Timestamp};
+use tidings_store::SegmentInfo;
 use tidings_timeline::RetentionSettings;
 
 /// A segment of the history, with the data that retention needs.
@@ -12,6 +13,19 @@ pub(crate) struct Segment {
     pub first_time: Timestamp,
     pub last_time: Timestamp,
     pub sealed: bool,
+}
+
+impl From<&SegmentInfo> for Segment {
+    fn from(segment: &SegmentInfo) -> Segment {
+        Segment {
+            first: segment.first,
+            last: segment.last,
+            bytes: segment.bytes,
+            first_time: segment.first_time,
+            last_time: segment.last_time,
+            sealed: segment.sealed,
+        }
+    }
 }
 
 /// The minimum of history to keep; `None` is no limit. A segment can be removed if any limit allows it.
@@ -45,6 +59,12 @@ pub(crate) struct TrimPlan {
     pub oldest: Option<Index>,
 }
 
+/// Whether more than `age` has passed from `time` to `now`.
+pub(crate) fn is_older_than(time: Timestamp, age: Duration, now: Timestamp) -> bool {
+    let age = i64::try_from(age.as_micros()).unwrap_or(i64::MAX);
+    time.as_unix_micros() < now.as_unix_micros().saturating_sub(age)
+}
+
 /// Decides what to remove: whole sealed segments, the oldest first. A segment is removed if the history
 /// without it still satisfies one of the limits.
 ///
@@ -57,12 +77,7 @@ pub(crate) fn plan_trim(
     now: Timestamp,
     short: bool,
 ) -> TrimPlan {
-    let too_old = |time: Timestamp| {
-        limits.age.is_some_and(|age| {
-            let age = i64::try_from(age.as_micros()).unwrap_or(i64::MAX);
-            time.as_unix_micros() < now.as_unix_micros().saturating_sub(age)
-        })
-    };
+    let too_old = |time| limits.age.is_some_and(|age| is_older_than(time, age, now));
     let frames_of = |segment: &Segment| segment.last.get() + 1 - segment.first.get();
     let mut bytes: u64 = segments.iter().map(|segment| segment.bytes).sum();
     let mut frames: u64 = segments.iter().map(frames_of).sum();

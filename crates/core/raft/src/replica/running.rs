@@ -14,12 +14,16 @@ use tokio::{
 };
 
 use crate::{
+    archiving::ArchiveProgress,
     config::Clock,
     engine::type_config::TypeConfig,
     fault::Fault,
     peers::Forwarder,
     proposing::{proposer::ProposerCounters, queue::Queue, state_limit::StateLimit},
-    storage::machine::{Machine, MachineShared},
+    storage::{
+        compressor::CompressorState,
+        machine::{Machine, MachineShared},
+    },
 };
 
 /// How long a shutdown waits for the entries in flight.
@@ -38,6 +42,8 @@ pub(crate) struct RunningReplica {
     pub in_flight: Arc<Semaphore>,
     pub counters: Arc<ProposerCounters>,
     pub state_limit: Arc<StateLimit>,
+    pub compressor: Arc<CompressorState>,
+    pub archive_progress: Arc<ArchiveProgress>,
     pub fault: Fault,
     pub stopping: Arc<Mutex<bool>>,
     /// Forwards commands to the leader. `None` without peers.
@@ -78,6 +84,7 @@ impl Drop for RunningReplica {
             let _ = time::timeout(DRAIN_WAIT_MAX, tasks.machine_ended).await;
             let data_dir = tasks.data_dir;
             let _ = tidings_platform::spawn_blocking(move || {
+                machine.history.lock().reader().stop_compressions();
                 machine.log.store().close();
                 drop(data_dir);
             })

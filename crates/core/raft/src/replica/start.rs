@@ -21,7 +21,8 @@ use super::{
     running::{RunningReplica, Tasks},
 };
 use crate::{
-    config::{LogCompression, PeersConfig, ReplicaConfig, VerifyHistory},
+    archiving::{self, ArchiveContext, ArchiveProgress},
+    config::{HistoryCompression, LogCompression, PeersConfig, ReplicaConfig, VerifyHistory},
     data_dir::{identity, space::DiskSpace},
     engine::{
         codec,
@@ -41,8 +42,10 @@ use crate::{
         state_limit::StateLimit,
     },
     storage::{
+        compressor::{Compressor, CompressorState},
         log::Log,
         machine::{Machine, MachineFiles, MachineShared, SavedSnapshot},
+        tiers::archive_reader,
     },
 };
 
@@ -95,10 +98,14 @@ async fn open_and_start(
         None => DIRECT_BYTES_MAX,
     };
     let files = OpenFiles::open(config, direct_bytes_max, &fault)?;
-    let first_start = files.first_start;
+    let (first_start, compresses_history) = (files.first_start, files.compresses_history);
     let (data_dir, mut machine) = files.into_machine(config, runtime.clone(), &fault)?;
     let machine_ended = machine.end_signal();
     let shared = machine.shared();
+    if compresses_history {
+        let incoming = &mut shared.partial_snapshot.lock().incoming;
+        incoming.enable_compression(config.disk.plain_history_bytes);
+    }
     match peers {
         Some(_) => shared.stop_on_damage(),
         None => shared.log.evict_applied_entries(),
@@ -189,6 +196,7 @@ async fn open_and_start(
         machine: shared.clone(),
         queue: queue.clone(),
         disk: config.disk.clone(),
+        has_bucket: config.archive.is_some(),
         clock: config.clock.clone(),
         space: shared.space.clone(),
         state_limit: state_limit.clone(),
@@ -201,6 +209,27 @@ async fn open_and_start(
         queue: queue.clone(),
         clock: config.clock.clone(),
         hashed: None,
+    };
+    let plain_bytes = compresses_history.then_some(config.disk.plain_history_bytes);
+    let compressor_state = Arc::new(CompressorState::new(plain_bytes));
+    let compressor = Compressor {
+        raft: raft.clone(),
+        machine: shared.clone(),
+        state: compressor_state.clone(),
+    };
+    let archive_progress = Arc::new(ArchiveProgress::new(config.archive.as_ref()));
+    let archive_context = ArchiveContext {
+        raft: raft.clone(),
+        machine: shared.clone(),
+        queue: queue.clone(),
+        clock: config.clock.clone(),
+        local: links.as_ref().map(|links| links.local().clone()),
+        config: config.archive.clone(),
+        detach: config.detach_archive.clone(),
+        allow_downgrade: config.allow_downgrade,
+        progress: archive_progress.clone(),
+        data_dir: config.data_dir.clone(),
+        is_format_marked: AtomicBool::new(false),
     };
     let (forwarder, peers) = links
         .zip(formation)
@@ -221,6 +250,8 @@ async fn open_and_start(
             tokio::select! {
                 () = maintenance.run() => {}
                 () = chain_extender.run() => {}
+                () = compressor.run() => {}
+                () = archiving::run(archive_context) => {}
             }
         }),
         peers: peers.unwrap_or_default(),
@@ -240,6 +271,8 @@ async fn open_and_start(
         in_flight,
         counters,
         state_limit,
+        compressor: compressor_state,
+        archive_progress,
         fault,
         stopping,
         forwarder,
@@ -406,6 +439,7 @@ pub(crate) struct OpenFiles {
     pub log: Log,
     /// Whether the log has never contained anything.
     pub first_start: bool,
+    compresses_history: bool,
     history: History,
     snapshots: SnapshotStore,
     pub snapshot: Option<SavedSnapshot>,
@@ -473,6 +507,15 @@ impl OpenFiles {
             durable_to: Some(durable_to),
         };
         let (history, _) = History::open(&data_dir.history(), history_config).map_err(store)?;
+        let compresses_history = match config.disk.history_compression {
+            HistoryCompression::Auto if log.is_new() && !config.allow_downgrade => true,
+            HistoryCompression::Auto => data_dir.allows_compressed_history().map_err(store)?,
+            HistoryCompression::Zstd => true,
+            HistoryCompression::None => false,
+        };
+        if compresses_history {
+            DataDir::allow_compressed_history(path).map_err(store)?;
+        }
         let compresses = match config.disk.log_compression {
             LogCompression::Auto => log.is_new() || data_dir.allows_compression().map_err(store)?,
             LogCompression::Lz4 => true,
@@ -486,6 +529,7 @@ impl OpenFiles {
             data_dir,
             log,
             first_start,
+            compresses_history,
             history,
             snapshots,
             snapshot,
@@ -530,6 +574,11 @@ impl OpenFiles {
             history,
             snapshots,
             log,
+            archive: archive_reader(
+                config.archive.as_ref(),
+                data_dir.path(),
+                config.disk.free_reserve,
+            ),
             broker_config: config.broker.clone(),
             runtime,
             space,
@@ -548,9 +597,7 @@ fn last_covered_entry(snapshot: Option<&SavedSnapshot>) -> Option<u64> {
 
 /// Checks that the history has all frames that should exist according to the state.
 fn check_history(config: &ReplicaConfig, machine: &MachineShared) -> Result<(), OpenError> {
-    let oldest = machine.view.load().oldest;
-    let checked = machine.history.lock().check_oldest(oldest);
-    checked.map_err(|source| OpenError::Store {
+    machine.check_oldest().map_err(|source| OpenError::Store {
         path: config.data_dir.clone(),
         source,
     })

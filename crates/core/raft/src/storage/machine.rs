@@ -17,6 +17,7 @@ use openraft::{
     type_config::alias::{SnapshotMetaOf, SnapshotOf},
 };
 use parking_lot::Mutex;
+use tidings_archive::ArchiveReader;
 use tidings_event::{Index, Timestamp};
 use tidings_store::{
     History, HistoryConfig, IncomingError, IncomingSnapshot, PendingSeal, PinnedHistory,
@@ -32,7 +33,9 @@ use tokio::{
     time::Instant,
 };
 
-use super::{log::Log, partial_snapshot::PartialSnapshot, save_schedule::SaveSchedule};
+use super::{
+    log::Log, partial_snapshot::PartialSnapshot, save_schedule::SaveSchedule, tiers::Tiers,
+};
 use crate::{
     data_dir::{rebuild, space::DiskSpace},
     engine::{
@@ -79,6 +82,7 @@ pub(crate) struct MachineShared {
     runtime: Handle,
     /// Locked briefly for one operation, never across an await.
     pub history: Mutex<History>,
+    pub tiers: Tiers,
     pub snapshots: SnapshotStore,
     last_snapshot: Mutex<Option<SavedSnapshot>>,
     pub log: Log,
@@ -149,6 +153,7 @@ pub(crate) struct MachineFiles {
     pub data_dir: PathBuf,
     pub history_dir: PathBuf,
     pub history: History,
+    pub archive: Arc<ArchiveReader>,
     pub snapshots: SnapshotStore,
     pub log: Log,
     pub broker_config: BrokerConfig,
@@ -164,6 +169,7 @@ impl MachineShared {
             data_dir,
             history_dir,
             history,
+            archive,
             snapshots,
             log,
             broker_config,
@@ -171,7 +177,8 @@ impl MachineShared {
             space,
             fault,
         } = files;
-        let broker = Broker::new(history.reader(), view.index, broker_config.clone());
+        let tiers = Tiers::new(history.reader(), &view, archive);
+        let broker = Broker::new(tiers.reader.clone(), view.index, broker_config.clone());
         runtime.spawn(broker.clone().run_wakeups(tokio::time::sleep));
         MachineShared {
             applied: watch::Sender::new(view.index),
@@ -180,6 +187,7 @@ impl MachineShared {
             broker_config,
             runtime,
             history: Mutex::new(history),
+            tiers,
             snapshots,
             last_snapshot: Mutex::new(snapshot),
             log,
@@ -247,11 +255,39 @@ impl MachineShared {
         saved.as_ref().map_or(0, |saved| saved.state.bytes())
     }
 
+    /// Checks that the local history has all retained frames that the archive does not have.
+    pub fn check_oldest(&self) -> Result<(), StoreError> {
+        let (oldest, archived_end) = (self.view.load().oldest, self.tiers.catalog().next_frame());
+        let mut history = self.history.lock();
+        history.check_oldest_with_archive(oldest, archived_end)
+    }
+
+    /// Removes the local segments before `frame`, which the archive has, and returns their number. Blocks. Does nothing
+    /// unless the replica `is_running` once the files are locked.
+    pub fn evict_before(
+        &self,
+        frame: Index,
+        is_running: impl FnOnce() -> bool,
+    ) -> Result<usize, StoreError> {
+        // While a snapshot is installed, the names of the old history's files belong to the new one.
+        let _installing = self.snapshot_lock.lock();
+        let mut history = self.history.lock();
+        if !is_running() {
+            return Ok(0);
+        }
+        let before = history.segments().len();
+        history.retain_from(frame)?;
+        Ok(before - history.segments().len())
+    }
+
     /// Replaces the broker by one that continues after `newest`. This ends all subscriptions; subscribers
     /// reconnect and learn which frames they missed.
     fn replace_broker(&self, newest: Index) {
-        let reader = self.history.lock().reader();
-        let broker = Broker::new(reader, newest, self.broker_config.clone());
+        let broker = Broker::new(
+            self.tiers.reader.clone(),
+            newest,
+            self.broker_config.clone(),
+        );
         self.runtime
             .spawn(broker.clone().run_wakeups(tokio::time::sleep));
         self.broker.swap(broker).close();
@@ -574,7 +610,9 @@ impl Machine {
         shared
             .newest_time
             .fetch_max(batch.time.as_unix_micros(), Ordering::Relaxed);
-        shared.view.store(self.timeline.view());
+        let view = self.timeline.view();
+        shared.tiers.update(&view);
+        shared.view.store(view);
         Ok(outcomes)
     }
 
@@ -719,8 +757,10 @@ impl RaftStateMachine<TypeConfig> for Machine {
         self.timeline = timeline;
         self.applied = head.last;
         self.members = head.members;
+        let (view, files) = (self.timeline.view(), self.shared.history.lock().reader());
+        self.shared.tiers.replace(&view, files);
         self.shared.replace_broker(head.frame);
-        self.shared.view.store(self.timeline.view());
+        self.shared.view.store(view);
         self.publish_applied();
         Ok(())
     }

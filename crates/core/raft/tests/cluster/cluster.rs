@@ -11,6 +11,7 @@ use std::{
 };
 
 use tempfile::TempDir;
+use tidings_archive::ArchiveConfig;
 use tidings_event::{Index, Limits, NewEvent, Timestamp};
 use tidings_raft::{
     DiskLimits, OpenError, PeersConfig, PeersLimits, ProposeError, QueueLimits, Replica,
@@ -33,6 +34,7 @@ pub struct Server {
     pub settings: Option<Settings>,
     pub allow_downgrade: bool,
     pub disk: DiskLimits,
+    pub archive: Option<ArchiveConfig>,
     pub answer_wait_max: Duration,
     /// Time of its clock, in microseconds since 1970. The clock only changes when a test sets it.
     pub clock: Arc<AtomicI64>,
@@ -48,6 +50,7 @@ impl Server {
             name: name.to_owned(),
             settings: None,
             allow_downgrade: false,
+            archive: None,
             answer_wait_max: QueueLimits::default().answer_wait_max,
             clock: Arc::new(AtomicI64::new(NOW)),
             disk: DiskLimits {
@@ -87,6 +90,7 @@ impl Server {
         config.allow_downgrade = self.allow_downgrade;
         config.queue.answer_wait_max = self.answer_wait_max;
         config.disk = self.disk.clone();
+        config.archive = self.archive.clone();
         config.verify = VerifyHistory::All;
         config
     }

@@ -3,6 +3,7 @@
 // Clippy permits `unwrap` only in test functions, but these modules share helper functions.
 #![allow(clippy::unwrap_used)]
 
+mod archive;
 mod clocks;
 mod cluster;
 mod connection_limits;

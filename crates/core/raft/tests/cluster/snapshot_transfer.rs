@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidings_event::{Filter, Index};
-use tidings_raft::{MemberRole, Replica};
+use tidings_raft::{HistoryCompression, MemberRole, Replica};
 use tidings_timeline::{CommandGroup, Subscription, SubscriptionError};
 use tokio::time;
 
@@ -35,7 +35,7 @@ async fn publish_many(replica: &Replica, name: &str, events: usize, bytes: usize
 }
 
 /// Makes all servers purge their whole log.
-async fn purge_logs(cluster: &Cluster) {
+pub async fn purge_logs(cluster: &Cluster) {
     let replicas = &cluster.replicas;
     in_time("the log is purged", async {
         loop {
@@ -98,6 +98,50 @@ async fn read_to(subscription: &mut Subscription, last: Index) -> (Vec<Index>, b
         }
     }
     (indexes, false)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_servers_receive_a_compressed_history_in_their_own_format() {
+    let servers = ["a", "b", "c"].map(|name| {
+        let mut server = Server::purging(name, 4000);
+        server.disk.history_compression = HistoryCompression::Auto;
+        server.disk.plain_history_bytes = 0;
+        server
+    });
+    let mut cluster = Cluster::of(servers).await;
+    for n in 0..5 {
+        publish_many(&cluster.replicas[0], &format!("e{n}-"), 20, 20).await;
+    }
+    let newest = publish_one(&cluster.replicas[0], "last").await;
+    until("all sealed segments are compressed", || {
+        let mut all = cluster.replicas.iter().map(Replica::status);
+        all.all(|it| {
+            it.frames_newest >= newest && it.compression.segments == it.history_segments - 1
+        })
+    })
+    .await;
+    purge_logs(&cluster).await;
+
+    for (name, setting) in [
+        ("d", HistoryCompression::None),
+        ("e", HistoryCompression::Auto),
+    ] {
+        let mut server = Server::purging(name, 4000);
+        server.disk.history_compression = setting;
+        server.disk.plain_history_bytes = 0;
+        let (replica, address) = server.start(3, &cluster.addresses).await;
+        until("it has all frames", || replica.state().index >= newest).await;
+        in_time("it is ready", replica.ready()).await;
+        let compressed = replica.status().compression.segments;
+        assert_eq!(compressed > 0, setting == HistoryCompression::Auto);
+        let lines = |replica: &Replica| -> Vec<_> {
+            let history = replica.broker().history();
+            let line = |index| history.read_stored(&[Index(index)], 1).unwrap().0;
+            (1..=newest.get()).map(line).collect()
+        };
+        assert_eq!(lines(&replica), lines(&cluster.replicas[0]));
+        cluster.add(server, replica, address);
+    }
 }
 
 /// G1, G4.

@@ -35,7 +35,9 @@ impl Commands<'_> {
             .filter(|_| change.changes_entry() && earlier.is_none())
             .map(|it| &**it);
         let line = entry.map(Entry::line);
-        let frame = line.as_ref().and_then(|line| FrameView::parse(line).ok());
+        let frame = line
+            .as_ref()
+            .and_then(|line| FrameView::parse_stored(line).ok());
         let previous = frame.as_ref().and_then(|frame| frame.events().first());
         let is_current =
             entry.is_some_and(|it| it.modify_index.get() > follower.cursor.reset_index);

@@ -16,10 +16,11 @@ use crate::origin::Origin;
 pub(super) type Queued<M> = BTreeMap<ObjectName, <M as Model>::Version>;
 
 impl<M: Model> FollowerState<M> {
-    pub(super) fn queued(&self) -> Queued<M> {
+    /// The queued versions of the objects whose key is selected.
+    pub(super) fn queued(&self, is_selected: impl Fn(&str) -> bool) -> Queued<M> {
         let proposed = self.proposed.iter().map(|(change, _)| change);
         let changes = proposed.chain(self.queue.streamed());
-        let changes = changes.filter(|it| it.changes_entry());
+        let changes = changes.filter(|it| it.changes_entry() && is_selected(&it.key));
         changes.map(|it| (it.name(), it.version.clone())).collect()
     }
 

@@ -123,7 +123,7 @@ impl<M: Model, T: Tracker<M>> Follower<M, T> {
             }
         };
         follower.queue.sort();
-        let queued = follower.queued();
+        let queued = follower.queued(|_| true);
         let mut topics_with_deletions = BTreeSet::new();
         for deletion in follower.deletions(tracker, &lists, &queued, state) {
             topics_with_deletions.insert(deletion.topic.clone());
@@ -143,7 +143,10 @@ impl<M: Model, T: Tracker<M>> Follower<M, T> {
     /// Queues the missed objects of a page, before its list is complete. They confirm the suspected gaps of their topic.
     pub(crate) fn add_page(&mut self, page: Listing<M>, state: &StateView) {
         let follower = &mut self.state;
-        let missed = follower.missed(&[page], &BTreeMap::new(), &follower.queued(), state);
+        // The queue has the objects of several earlier pages.
+        let keys: BTreeSet<&str> = page.objects.keys().map(|(_, key)| &**key).collect();
+        let queued = follower.queued(|key| keys.contains(key));
+        let missed = follower.missed(&[page], &BTreeMap::new(), &queued, state);
         if let Some(gap) = (missed.first()).and_then(|it| follower.take_gap(it.kind.topic())) {
             follower.report(gap);
         }
@@ -249,15 +252,18 @@ impl<M: Model, T: Tracker<M>> Follower<M, T> {
         loop {
             let group = &commands.group;
             let has_room = group.len() < CHANGES_MAX && group.bytes_len() < GROUP_BYTES_MAX;
-            let fits = |change: &Change<M>| match latest.get(&change.name()) {
-                Some(earlier) if change.changes_entry() => {
-                    let is_written =
-                        |at: usize| matches!(changes[at].0.object, ObjectState::Exists(_));
-                    change.position.is_some()
-                        && change.index().is_none()
-                        && earlier.is_none_or(is_written)
-                }
-                _ => true,
+            let mut name = None;
+            let mut fits = |change: &Change<M>| {
+                name = change.changes_entry().then(|| change.name());
+                name.as_ref()
+                    .and_then(|it| latest.get(it))
+                    .is_none_or(|earlier| {
+                        let is_written =
+                            |at: usize| matches!(changes[at].0.object, ObjectState::Exists(_));
+                        change.position.is_some()
+                            && change.index().is_none()
+                            && earlier.is_none_or(is_written)
+                    })
             };
             // A bookmark is stored together with the change before it, also in a full group.
             let is_next = |it: &Change<M>| {
@@ -266,9 +272,7 @@ impl<M: Model, T: Tracker<M>> Follower<M, T> {
             let Some(mut change) = self.state.queue.pop_if(is_next) else {
                 return changes;
             };
-            let slot = change
-                .changes_entry()
-                .then(|| latest.entry(change.name()).or_default());
+            let slot = name.map(|name| latest.entry(name).or_default());
             let earlier = slot.as_ref().and_then(|at| Some(&changes[(**at)?].0));
             let has_command = !change.is_bookmark()
                 && commands.push(&mut change, earlier, &mut self.state, &mut self.tracker);

@@ -159,10 +159,11 @@ impl<M: Model> FollowerState<M> {
         has_entry: bool,
         known: Option<&Origin<M>>,
     ) -> bool {
-        let (name, version) = (change.name(), &change.version);
+        let version = &change.version;
         let is_newer = known.is_some_and(|known| known.version.is_newer_than(version));
         let is_in = |deleted: &BTreeMap<ObjectName, u64>| {
-            (deleted.get(&name)).is_some_and(|index| Some(*index) >= change.index())
+            !deleted.is_empty()
+                && (deleted.get(&change.name())).is_some_and(|it| Some(*it) >= change.index())
         };
         let equal = known.filter(|known| known.version == *version);
         match (&change.position, &change.object) {

@@ -63,6 +63,11 @@ impl Buffer {
         &mut self.memory[..self.bytes]
     }
 
+    /// The memory that the buffer occupies.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.memory.len()
+    }
+
     /// Shares the bytes. The buffer returns to the pool when the last reference is dropped.
     pub(crate) fn into_bytes(self) -> Bytes {
         Bytes::from_owner(self)

@@ -142,6 +142,15 @@ pub(crate) fn encode_header(first: u64) -> [u8; INDEX_HEADER_BYTES] {
     out
 }
 
+/// The content of an index file; with a footer, that of a sealed segment.
+pub(crate) fn encode_index(first: u64, entries: &[IndexEntry], footer: Option<Footer>) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(index_bytes(entries.len()) as usize + FOOTER_BYTES);
+    bytes.extend_from_slice(&encode_header(first));
+    entries.iter().for_each(|entry| entry.encode(&mut bytes));
+    bytes.extend(footer.iter().flat_map(Footer::encode));
+    bytes
+}
+
 /// Checks a header; `first` is the frame in the file's name.
 pub(crate) fn check_header(bytes: &[u8], first: u64) -> Result<(), IndexFault> {
     if bytes.len() < INDEX_HEADER_BYTES {

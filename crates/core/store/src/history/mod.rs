@@ -10,14 +10,19 @@
 //! ```
 //! Segments are contiguous; each is named by the index of its first frame. The timeline's state
 //! machine decides when to seal and what to retain, identically on all servers, so sealed segments
-//! are equal everywhere. None of this interrupts readers ([`HistoryFiles`]).
+//! are equal everywhere. Each server decides on its own when to replace the two files of a sealed
+//! segment by a compressed one ([`SegmentCompression`]). None of this interrupts readers ([`HistoryFiles`]).
 
-mod buffers;
+pub(crate) mod buffers;
+pub(crate) mod compression;
+pub(crate) mod digest;
+mod export;
 mod growing;
 pub(crate) mod index_file;
 pub(crate) mod oldest;
-pub(crate) mod pin;
+mod pin;
 mod read_back;
+mod read_compressed;
 mod read_listed;
 mod reader;
 pub(crate) mod recovery;
@@ -35,15 +40,19 @@ use tidings_platform::fs::{self, File, FileExt as _};
 use tidings_timeline::FrameBatch;
 use tracing::{info, warn};
 
+pub use self::compression::SegmentCompression;
+use self::compression::{remove_compressed_file, remove_plain_files, write_plain_files};
+pub use self::digest::SegmentDigest;
+pub use self::export::SegmentExport;
 use self::growing::GrowingSegment;
 use self::index_file::{Footer, IndexEntry, index_bytes};
+pub use self::pin::PinnedHistory;
 use self::pin::Pins;
-pub use self::pin::{PinnedHistory, SegmentDigest};
-pub use self::reader::HistoryFiles;
 pub(crate) use self::reader::{ActiveSegment, SealedSegment, SegmentTable};
+pub use self::reader::{HistoryFiles, ReadBytes};
 use self::segments::{
-    check_follows, count_durable, create_segment, find_segments, has_valid_footer,
-    history_too_short, open_active, open_sealed,
+    check_follows, count_durable, create_segment, find_segments, history_too_short, is_sealed,
+    open_active, open_sealed,
 };
 use crate::disk;
 use crate::error::StoreError;
@@ -118,6 +127,10 @@ pub struct SegmentInfo {
     pub last: Index,
     /// Size of its lines.
     pub bytes: u64,
+    /// Size of the file with its lines: `bytes`, unless it is compressed.
+    pub disk_bytes: u64,
+    /// Whether it is compressed.
+    pub compressed: bool,
     /// When its first frame was made: the time of the batch. After a restart, for a segment that
     /// was not sealed yet, the time in the frame itself.
     pub first_time: Timestamp,
@@ -182,7 +195,13 @@ impl History {
         let newest = found.len().saturating_sub(1);
         for (position, pair) in found.iter().enumerate() {
             check_follows(pair, sealed.last(), dir)?;
-            if position == newest && (!leftover_segments.is_empty() || !has_valid_footer(pair)) {
+            if position == newest && (!leftover_segments.is_empty() || !is_sealed(pair)) {
+                if pair.compressed.is_some() {
+                    let next = open_sealed(pair, VerifyOnStart::All)?.next();
+                    if next <= durable_to.get() {
+                        return Err(history_too_short(dir, next - 1, durable_to));
+                    }
+                }
                 active = Some(pair);
             } else {
                 sealed.push(open_sealed(pair, config.verify)?);
@@ -196,12 +215,25 @@ impl History {
             None => sealed.last().map_or(1, SealedSegment::next),
         };
         let mut opened = match active {
-            Some(pair) => open_active(pair, durable_to, dir)?,
+            Some(pair) => {
+                if pair.compressed.is_some() {
+                    write_plain_files(dir, pair.first)?;
+                    remove_compressed_file(dir, pair.first)?;
+                }
+                open_active(pair, durable_to, dir)?
+            }
             None if durable_to.get() >= first => {
                 return Err(history_too_short(dir, first - 1, durable_to));
             }
             None => create_segment(dir, first)?,
         };
+        for pair in found
+            .iter()
+            .take(sealed.len())
+            .filter(|it| it.has_both_forms)
+        {
+            remove_plain_files(dir, pair.first)?;
+        }
         // A crash may have left only the index of the active segment. Its lines were created again
         // under the same name, so the index is in use.
         let of_active = dir.join(DiskName::HistoryIndex(first).file_name());
@@ -358,7 +390,7 @@ impl History {
             (
                 table.active.first_time,
                 table.active.last_time,
-                pin::index_crc(self.first, &table.active.entries),
+                digest::index_crc(self.first, &table.active.entries),
             )
         });
         let footer = Footer {
@@ -389,6 +421,7 @@ impl History {
             first: self.first,
             count,
             bytes: self.bytes,
+            compressed_bytes: None,
             first_time,
             last_time,
         };
@@ -431,23 +464,39 @@ impl History {
     /// [`StoreError::Missing`] when the history begins later. [`StoreError::Io`] when the remains
     /// of removed segments cannot be deleted.
     pub fn check_oldest(&mut self, oldest: Index) -> Result<(), StoreError> {
+        self.check_oldest_with_archive(oldest, oldest)
+    }
+
+    /// As [`History::check_oldest`], but the frames before `archived_end` may be missing, because the archive has them.
+    ///
+    /// # Errors
+    ///
+    /// As [`History::check_oldest`].
+    pub fn check_oldest_with_archive(
+        &mut self,
+        oldest: Index,
+        archived_end: Index,
+    ) -> Result<(), StoreError> {
         let first = self.files.with_table(SegmentTable::oldest);
-        if self.oldest_verified || first <= oldest.get() {
+        let required = oldest.max(archived_end).get();
+        if self.oldest_verified || first <= required {
             self.remove_orphan_indexes()?;
             // Finish a removal that a crash interrupted.
             return self.retain_from(oldest);
         }
-        Err(oldest::missing_first_segment(
-            &self.dir,
-            oldest.get(),
-            first,
-        ))
+        Err(oldest::missing_first_segment(&self.dir, required, first))
     }
 
     /// Pins all segments up to `to`: their files exist until the returned value is dropped, even if
     /// retention removes the segments.
     #[must_use]
     pub fn pin(&self, to: Index) -> PinnedHistory {
+        self.pin_from(Index::ZERO, to)
+    }
+
+    /// As [`History::pin`], without the sealed segments that end before `from`.
+    #[must_use]
+    pub fn pin_from(&self, from: Index, to: Index) -> PinnedHistory {
         let pin = self.pins.take();
         PinnedHistory::new(
             &self.dir,
@@ -455,7 +504,7 @@ impl History {
             &self.pending,
             &self.segment,
             pin,
-            to,
+            from..=to,
         )
     }
 
@@ -466,6 +515,7 @@ impl History {
     ///
     /// [`StoreError::Io`].
     pub fn abandon(&self) -> Result<(), StoreError> {
+        self.files.stop_compressions();
         self.pins.abandon();
         for pending in &self.pending {
             pending.complete()?;
@@ -479,17 +529,18 @@ impl History {
     ///
     /// [`StoreError::Io`]; even then, readers no longer see the frames.
     pub fn retain_from(&mut self, oldest: Index) -> Result<(), StoreError> {
+        let is_removed = |segment: &SealedSegment| segment.next() <= oldest.get();
+        if !(self.files).with_table(|table| table.sealed.front().is_some_and(is_removed)) {
+            return Ok(());
+        }
+        // Wait for a compression that is replacing files. Later ones find that their segment is gone.
+        let generation = self.files.generation();
         let removed_segments = self.files.change_table(|table| {
-            let count = table
-                .sealed
-                .iter()
-                .take_while(|s| s.next() <= oldest.get())
-                .count();
+            let count = table.sealed.partition_point(is_removed);
             table.sealed.drain(..count).collect::<Vec<_>>()
         });
-        if !removed_segments.is_empty() {
-            oldest::write(&self.dir, self.files.with_table(SegmentTable::oldest))?;
-        }
+        drop(generation);
+        oldest::write(&self.dir, self.files.with_table(SegmentTable::oldest))?;
         for segment in &removed_segments {
             if self.pins.defer_removal(segment.first) {
                 // It is pinned: dropping the last pin deletes the files.
@@ -525,7 +576,11 @@ impl History {
         if keep_to == self.next {
             return Ok(());
         }
-        // Sealed segments may become active again below, so no seal may be pending.
+        // Sealed segments may become active again below, so no compression may replace their files, and no seal may be
+        // pending.
+        let files = Arc::clone(&self.files);
+        let mut generation = files.generation();
+        *generation = generation.map(|number| number + 1);
         for pending in std::mem::take(&mut self.pending) {
             pending.complete()?;
         }
@@ -544,6 +599,14 @@ impl History {
             let Some(before) = before else {
                 return self.replace_only_segment(newest, keep_to);
             };
+            // Only a plain segment can become active, or be renamed as the only remaining one.
+            let is_only = self.files.with_table(|table| table.sealed.len() == 1);
+            let stays = before.first < keep_to || is_only;
+            if before.compressed_bytes.is_some() && stays && before.next() != keep_to {
+                write_plain_files(&self.dir, before.first)?;
+                self.files.set_compressed_bytes(before.first, None);
+                remove_compressed_file(&self.dir, before.first)?;
+            }
             self.remove_segment(newest)?;
             if before.next() == keep_to {
                 return self.begin_segment(keep_to);
@@ -567,10 +630,12 @@ impl History {
                     first: Index(segment.first),
                     last: Index(segment.next() - 1),
                     bytes: segment.bytes,
+                    disk_bytes: segment.compressed_bytes.unwrap_or(segment.bytes),
+                    compressed: segment.compressed_bytes.is_some(),
                     first_time: segment.first_time,
                     last_time: segment.last_time,
                     sealed: true,
-                    path: self.files.path(DiskName::HistoryLines(segment.first)),
+                    path: self.files.path(segment.file()),
                 })
                 .collect();
             let active = &table.active;
@@ -578,6 +643,8 @@ impl History {
                 first: Index(active.first),
                 last: Index(active.next() - 1),
                 bytes: active.bytes,
+                disk_bytes: active.bytes,
+                compressed: false,
                 first_time: active.first_time,
                 last_time: active.last_time,
                 sealed: false,
@@ -693,6 +760,7 @@ impl History {
 
 impl Drop for History {
     fn drop(&mut self) {
+        self.files.stop_compressions();
         if let Err(error) = self.segment.write() {
             // Not fatal: the next start applies these frames again from the raft log.
             warn!(%error, "cannot write the newest frames of the history");
@@ -705,6 +773,7 @@ impl Drop for History {
 /// before the index is removed.
 fn remove_segment_files(dir: &Path, first: u64) -> Result<(), StoreError> {
     disk::remove_file(&dir.join(DiskName::HistoryLines(first).file_name()))?;
+    disk::remove_file(&dir.join(DiskName::HistoryCompressed(first).file_name()))?;
     disk::sync_dir(dir)?;
     disk::remove_file(&dir.join(DiskName::HistoryIndex(first).file_name()))
 }

@@ -1,80 +1,25 @@
 //! Copying the history to another server: digests of its segments up to one frame, and pins that
 //! keep their files while they are read.
 
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tidings_event::{Index, Timestamp};
-use tidings_platform::fs::{File, FileExt as _};
+use tidings_event::Index;
+use tidings_platform::fs::{self, File, FileExt as _};
 use tracing::warn;
 
+use super::digest::{SegmentDigest, index_crc};
 use super::growing::GrowingSegment;
-use super::index_file::{Footer, IndexEntry, encode_header};
 use super::reader::{HistoryFiles, SealedSegment};
-use super::segments::{SegmentFiles, read_footer};
+use super::segments::read_footer;
 use super::{PendingSeal, recovery, remove_segment_files};
+use crate::compressed::{CompressedSegment, SegmentCache};
 use crate::disk;
 use crate::error::StoreError;
 use crate::layout::DiskName;
-
-/// The content of one segment in a few numbers, to compare it with another server's.
-///
-/// Two segments of one timeline with the same `first`, `count`, `bytes` and `index_crc` have the
-/// same lines: the checksum covers the offset, checksum and digest of each line.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SegmentDigest {
-    /// Its first frame.
-    pub first: Index,
-    /// Number of frames; at least one.
-    pub count: u64,
-    /// Size of its lines.
-    pub bytes: u64,
-    /// CRC-32 of its index's header and entries.
-    pub index_crc: u32,
-    /// When its first frame was made; may differ between servers.
-    pub first_time: Timestamp,
-    /// When its last frame was made; may differ between servers.
-    pub last_time: Timestamp,
-}
-
-impl SegmentDigest {
-    /// Index of the frame that follows.
-    #[must_use]
-    pub fn next(&self) -> Index {
-        Index(self.first.get().saturating_add(self.count))
-    }
-
-    /// The footer of a sealed segment with this content.
-    pub(crate) fn footer(&self) -> Footer {
-        Footer {
-            count: self.count,
-            bytes: self.bytes,
-            first_time: self.first_time,
-            last_time: self.last_time,
-            index_crc: self.index_crc,
-        }
-    }
-
-    /// Whether a sealed segment with this footer has the same lines.
-    pub(crate) fn matches_footer(&self, footer: &Footer) -> bool {
-        (self.count, self.bytes, self.index_crc) == (footer.count, footer.bytes, footer.index_crc)
-    }
-}
-
-/// CRC-32 of an index's header and entries.
-pub(crate) fn index_crc(first: u64, entries: &[IndexEntry]) -> u32 {
-    let mut crc = crc32fast::Hasher::new();
-    crc.update(&encode_header(first));
-    let mut raw = Vec::with_capacity(super::index_file::ENTRY_BYTES);
-    for entry in entries {
-        raw.clear();
-        entry.encode(&mut raw);
-        crc.update(&raw);
-    }
-    crc.finalize()
-}
 
 /// Counts the readers of a history's files, and keeps the files that retention removes meanwhile.
 #[derive(Debug, Default)]
@@ -135,7 +80,7 @@ impl Pin {
 }
 
 /// All segments up to one frame. Their files exist until this value is dropped, which may delete
-/// them.
+/// them. Reads return the plain lines, also of a segment that is compressed before or meanwhile.
 #[derive(Debug)]
 pub struct PinnedHistory {
     dir: PathBuf,
@@ -147,8 +92,16 @@ pub struct PinnedHistory {
     /// The files of that segment.
     growing: Arc<GrowingSegment>,
     /// The file that was read last.
-    open: Mutex<Option<(Index, Arc<File>)>>,
+    open: Mutex<Option<(Index, Arc<OpenSegment>)>>,
+    cache: Arc<SegmentCache>,
     pin: Pin,
+}
+
+/// The lines of a sealed segment.
+#[derive(Debug)]
+enum OpenSegment {
+    Plain(File),
+    Compressed(CompressedSegment),
 }
 
 impl PinnedHistory {
@@ -158,10 +111,12 @@ impl PinnedHistory {
         pending: &[Arc<PendingSeal>],
         growing: &Arc<GrowingSegment>,
         pin: Pin,
-        to: Index,
+        frames: RangeInclusive<Index>,
     ) -> Self {
+        let (from, to) = frames.into_inner();
         let (sealed, active) = files.with_table(|table| {
-            let within = table.sealed.iter().take_while(|s| s.first <= to.get());
+            let within = table.sealed.iter().skip_while(|s| s.next() <= from.get());
+            let within = within.take_while(|s| s.first <= to.get());
             let active = &table.active;
             let count = active.entries.len().min(
                 usize::try_from((to.get() + 1).saturating_sub(active.first)).unwrap_or(usize::MAX),
@@ -187,6 +142,7 @@ impl PinnedHistory {
             active,
             growing: Arc::clone(growing),
             open: Mutex::default(),
+            cache: files.cache(),
             pin,
         }
     }
@@ -206,22 +162,21 @@ impl PinnedHistory {
     }
 
     fn digest(&self, segment: &SealedSegment) -> Result<SegmentDigest, StoreError> {
-        let path = self.path(DiskName::HistoryIndex(segment.first));
-        self.complete(Index(segment.first))?;
-        let mut digest = SegmentDigest {
-            first: Index(segment.first),
-            count: segment.count,
-            bytes: segment.bytes,
-            index_crc: 0,
-            first_time: segment.first_time,
-            last_time: segment.last_time,
-        };
+        let (first, path) = (
+            segment.first,
+            self.path(DiskName::HistoryIndex(segment.first)),
+        );
         if segment.next() <= self.to + 1 {
-            digest.index_crc = read_footer(&path)?.index_crc;
-            return Ok(digest);
+            let plain = || Ok(read_footer(&path)?.index_crc);
+            let crc = self.with_sealed(first, plain, |it, _| Ok(it.digest().index_crc))?;
+            return Ok(segment.digest(crc));
         }
-        let (entries, _) = recovery::load_index(&path, segment.first)?;
-        let count = (self.to + 1 - segment.first) as usize;
+        let entries = self.with_sealed(
+            first,
+            || Ok(recovery::load_index(&path, first)?.0),
+            |it, path| (it.verified_entries(false, &mut |_| {})).map_err(|it| it.in_file(path)),
+        )?;
+        let count = (self.to + 1 - first) as usize;
         let Some(next) = entries.get(count) else {
             return Err(StoreError::damaged(
                 &path,
@@ -229,10 +184,30 @@ impl PinnedHistory {
                 "the index has fewer frames than its segment",
             ));
         };
-        digest.count = count as u64;
-        digest.bytes = u64::from(next.offset);
-        digest.index_crc = index_crc(segment.first, &entries[..count]);
-        Ok(digest)
+        Ok(SegmentDigest {
+            count: count as u64,
+            bytes: u64::from(next.offset),
+            ..segment.digest(index_crc(first, &entries[..count]))
+        })
+    }
+
+    /// Works with the form that a sealed segment has now. A compressed file exists before the plain ones are removed.
+    fn with_sealed<T>(
+        &self,
+        first: u64,
+        plain: impl FnOnce() -> Result<T, StoreError>,
+        compressed: impl FnOnce(CompressedSegment, &Path) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        self.complete(Index(first))?;
+        let path = self.path(DiskName::HistoryCompressed(first));
+        if !fs::exists(&path) {
+            let result = plain();
+            if result.is_ok() || !fs::exists(&path) {
+                return result;
+            }
+        }
+        let segment = CompressedSegment::open_file(&path, first, Arc::clone(&self.cache))?;
+        compressed(segment, &path)
     }
 
     /// Waits until the files of a sealed segment are complete: its footer and its last lines may not be written yet.
@@ -252,22 +227,23 @@ impl PinnedHistory {
         if !self.sealed.iter().any(|s| s.first == first.get()) {
             return Ok(());
         }
-        self.complete(first)?;
-        let pair = SegmentFiles {
-            first: first.get(),
-            lines: self.path(DiskName::HistoryLines(first.get())),
-            index: self.path(DiskName::HistoryIndex(first.get())),
+        let first = first.get();
+        let plain = || {
+            let index = self.path(DiskName::HistoryIndex(first));
+            let (entries, footer) = recovery::load_index(&index, first)?;
+            let lines = self.path(DiskName::HistoryLines(first));
+            recovery::check_lines(&lines, first, &entries, footer.bytes, false, &mut |_| {})
         };
-        let (entries, footer) = recovery::load_index(&pair.index, pair.first)?;
-        let (lines, bytes) = (&pair.lines, footer.bytes);
-        recovery::check_lines(lines, pair.first, &entries, bytes, false, &mut |_| {})
+        self.with_sealed(first, plain, |segment, path| {
+            (segment.verify(false, &mut |_| {})).map_err(|error| error.in_file(path))
+        })
     }
 
     /// Reads `bytes` bytes of a segment's lines.
     ///
     /// # Errors
     ///
-    /// [`StoreError::Io`], also when the file is too short.
+    /// [`StoreError::Io`], also when the segment is too short. [`StoreError::Damaged`] for a compressed segment.
     pub fn read(&self, first: Index, offset: u64, bytes: usize) -> Result<Bytes, StoreError> {
         let path = self.path(DiskName::HistoryLines(first.get()));
         if self.active.is_some_and(|active| active.first == first) {
@@ -281,16 +257,30 @@ impl PinnedHistory {
         let file = match known {
             Some((open, file)) if open == first => file,
             _ => {
-                self.complete(first)?;
-                let file = Arc::new(File::open(&path).map_err(StoreError::io("open", &path))?);
+                let plain = || {
+                    File::open(&path)
+                        .map(OpenSegment::Plain)
+                        .map_err(StoreError::io("open", &path))
+                };
+                let compressed = |segment, _: &Path| Ok(OpenSegment::Compressed(segment));
+                let file = Arc::new(self.with_sealed(first.get(), plain, compressed)?);
                 *self.open.lock() = Some((first, Arc::clone(&file)));
                 file
             }
         };
-        let mut buffer = vec![0; bytes];
-        file.read_exact_at(&mut buffer, offset)
-            .map_err(StoreError::io("read", &path))?;
-        Ok(buffer.into())
+        match &*file {
+            OpenSegment::Plain(file) => {
+                let mut buffer = vec![0; bytes];
+                file.read_exact_at(&mut buffer, offset)
+                    .map_err(StoreError::io("read", &path))?;
+                Ok(buffer.into())
+            }
+            OpenSegment::Compressed(segment) => segment
+                .read_plain(offset..offset + bytes as u64)
+                .map_err(|error| {
+                    error.in_file(&self.path(DiskName::HistoryCompressed(first.get())))
+                }),
+        }
     }
 
     fn path(&self, name: DiskName) -> PathBuf {

@@ -47,6 +47,12 @@ impl HistoryFiles {
         })?;
         let choice = match found {
             Ok(choice) => choice,
+            Err((segment, before)) if segment.compressed_bytes.is_some() => {
+                let read = self.read_compressed(&segment, before - 1, |compressed| {
+                    compressed.read_backwards(Index(before), bytes_max as usize, want)
+                });
+                return read.inspect(|read| self.count_compressed(&read.bytes));
+            }
             Err((segment, before)) => {
                 let entries = self.index(&segment, before - 1)?;
                 let wanted = BackwardRead {

@@ -41,6 +41,12 @@ impl HistoryFiles {
         })?;
         let choice = match found {
             Ok(choice) => choice,
+            Err(segment) if segment.compressed_bytes.is_some() => {
+                let read = self.read_compressed(&segment, first, |compressed| {
+                    compressed.read_stored(frames, bytes_max as usize)
+                });
+                return read.inspect(|(lines, _)| self.count_compressed(lines));
+            }
             Err(segment) => {
                 if self.index_in_memory(segment.first).is_none()
                     && let Some(read) = self.read_by_windows(&segment, frames, bytes_max)

@@ -1,24 +1,28 @@
 //! Reading the history while frames are appended and segments removed.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use tidings_event::{DigestFilter, Index, Timestamp};
-use tidings_platform::fs::{File, FileExt as _};
+use tidings_platform::fs::{self, File, FileExt as _};
 use tidings_timeline::{HistoryError, HistoryRead, HistoryReadBackwards, HistoryReader, Segment};
 
 use super::buffers::BufferPool;
+use super::digest::SegmentDigest;
 use super::growing::GrowingSegment;
 use super::index_file::IndexEntry;
 use super::recovery::load_index;
+use crate::compressed::{CompressedSegment, SegmentCache};
 use crate::error::StoreError;
 use crate::layout::DiskName;
+use crate::lru_cache::LruCache;
 
-/// Number of files that are kept open for reading.
+/// Number of plain files that are kept open for reading, and of compressed ones.
 const OPEN_FILES_MAX: usize = 128;
 /// Number of index entries of sealed segments that are cached (16 bytes each: 64 MiB).
 const CACHED_ENTRIES_MAX: usize = 4 * 1024 * 1024;
@@ -35,8 +39,16 @@ const SPAN_BYTES_MAX: u32 = 1024 * 1024;
 pub struct HistoryFiles {
     dir: PathBuf,
     table: RwLock<SegmentTable>,
-    open_files: Mutex<LruCache<File>>,
-    indexes: Mutex<LruCache<[IndexEntry]>>,
+    open_files: Mutex<LruCache<u64, Arc<File>>>,
+    indexes: Mutex<LruCache<u64, Arc<[IndexEntry]>>>,
+    pub(super) open_compressed: Mutex<LruCache<u64, Arc<CompressedSegment>>>,
+    cache: Arc<SegmentCache>,
+    /// How often the files of a segment were replaced by its other form.
+    pub(super) replacements: AtomicU64,
+    /// See [`HistoryFiles::generation`].
+    generation: Mutex<Option<u64>>,
+    read_plain_bytes: AtomicU64,
+    pub(super) read_compressed_bytes: AtomicU64,
     /// Indexes of sealed segments whose index files are not complete yet.
     pending_indexes: Mutex<Vec<(u64, Arc<[IndexEntry]>)>>,
     /// Segments whose files are not complete yet.
@@ -44,6 +56,15 @@ pub struct HistoryFiles {
     buffers: BufferPool,
     /// Called when a read finds a damaged file.
     on_damage: OnceLock<DamageCallback>,
+}
+
+/// Size of the lines that readers got since the history was opened.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ReadBytes {
+    /// From plain segments.
+    pub plain: u64,
+    /// From compressed segments.
+    pub compressed: u64,
 }
 
 /// Receives the error message about a damaged file.
@@ -55,15 +76,15 @@ impl std::fmt::Debug for DamageCallback {
     }
 }
 
-/// The lines of a segment.
-enum LinesFile {
+/// The lines of a plain segment.
+pub(super) enum LinesFile {
     /// Some of them may be only in memory.
     Growing(Arc<GrowingSegment>),
     Complete(Arc<File>),
 }
 
 impl LinesFile {
-    fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
+    pub(super) fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         match self {
             Self::Growing(segment) => segment.read_exact_at(buffer, offset),
             Self::Complete(file) => file.read_exact_at(buffer, offset),
@@ -85,7 +106,10 @@ pub(crate) struct SealedSegment {
     pub(crate) first: u64,
     /// Number of frames; at least one.
     pub(crate) count: u64,
+    /// Size of its lines.
     pub(crate) bytes: u64,
+    /// Size of its file, if it is compressed.
+    pub(crate) compressed_bytes: Option<u64>,
     pub(crate) first_time: Timestamp,
     pub(crate) last_time: Timestamp,
 }
@@ -120,6 +144,25 @@ pub(super) struct SelectedLines {
 impl SealedSegment {
     pub(crate) fn next(&self) -> u64 {
         self.first + self.count
+    }
+
+    /// The file with its lines.
+    pub(crate) fn file(&self) -> DiskName {
+        match self.compressed_bytes {
+            Some(_) => DiskName::HistoryCompressed(self.first),
+            None => DiskName::HistoryLines(self.first),
+        }
+    }
+
+    pub(super) fn digest(&self, index_crc: u32) -> SegmentDigest {
+        SegmentDigest {
+            first: Index(self.first),
+            count: self.count,
+            bytes: self.bytes,
+            index_crc,
+            first_time: self.first_time,
+            last_time: self.last_time,
+        }
     }
 }
 
@@ -160,7 +203,7 @@ impl HistoryReader for HistoryFiles {
         want: &DigestFilter,
     ) -> Result<HistoryRead, HistoryError> {
         let bytes_max = u32::try_from(bytes_max).unwrap_or(u32::MAX);
-        match self.try_read(from.get(), bytes_max, want) {
+        match self.retry_after_replacement(|| self.try_read(from.get(), bytes_max, want)) {
             // If retention has removed the segment meanwhile, that is a gap and not damage.
             Err(error) => Err(self.gap(from.get()).unwrap_or_else(|| {
                 self.report_damage(&error);
@@ -177,7 +220,7 @@ impl HistoryReader for HistoryFiles {
         want: &DigestFilter,
     ) -> Result<HistoryReadBackwards, HistoryError> {
         let bytes_max = u32::try_from(bytes_max).unwrap_or(u32::MAX);
-        match self.try_read_back(before.get(), bytes_max, want) {
+        match self.retry_after_replacement(|| self.try_read_back(before.get(), bytes_max, want)) {
             Err(error) => Err(self.gap(before.get().saturating_sub(1)).unwrap_or_else(|| {
                 self.report_damage(&error);
                 error
@@ -192,7 +235,8 @@ impl HistoryReader for HistoryFiles {
         bytes_max: usize,
     ) -> Result<(Bytes, usize), HistoryError> {
         let bytes_max = u32::try_from(bytes_max).unwrap_or(u32::MAX);
-        self.try_read_listed(frames, bytes_max).map_err(|error| {
+        let read = self.retry_after_replacement(|| self.try_read_listed(frames, bytes_max));
+        read.map_err(|error| {
             let gap = frames.first().and_then(|first| self.gap(first.get()));
             gap.unwrap_or_else(|| {
                 self.report_damage(&error);
@@ -223,8 +267,12 @@ impl HistoryReader for HistoryFiles {
         sealed.chain(active).collect()
     }
 
+    fn is_compressed(&self, first: Index) -> bool {
+        (self.sealed(first.get())).is_some_and(|it| it.compressed_bytes.is_some())
+    }
+
     fn checksums(&self, from: Index, count_max: usize) -> Result<Vec<u32>, HistoryError> {
-        match self.try_checksums(from.get(), count_max) {
+        match self.retry_after_replacement(|| self.try_checksums(from.get(), count_max)) {
             Err(error) => Err(self.gap(from.get()).unwrap_or(error)),
             read => read,
         }
@@ -236,8 +284,14 @@ impl HistoryFiles {
         Self {
             dir: dir.to_owned(),
             table: RwLock::new(table),
-            open_files: Mutex::new(LruCache::new(OPEN_FILES_MAX, |_| 1)),
-            indexes: Mutex::new(LruCache::new(CACHED_ENTRIES_MAX, <[IndexEntry]>::len)),
+            open_files: Mutex::new(LruCache::new(OPEN_FILES_MAX)),
+            indexes: Mutex::new(LruCache::new(CACHED_ENTRIES_MAX)),
+            open_compressed: Mutex::new(LruCache::new(OPEN_FILES_MAX)),
+            cache: Arc::default(),
+            replacements: AtomicU64::new(0),
+            generation: Mutex::new(Some(0)),
+            read_plain_bytes: AtomicU64::new(0),
+            read_compressed_bytes: AtomicU64::new(0),
             pending_indexes: Mutex::default(),
             growing: Mutex::default(),
             buffers: BufferPool::default(),
@@ -267,6 +321,49 @@ impl HistoryFiles {
         Some((Index(segment.first), Index(segment.next() - 1)))
     }
 
+    /// Size of the lines that readers got.
+    #[must_use]
+    pub fn read_bytes(&self) -> ReadBytes {
+        ReadBytes {
+            plain: self.read_plain_bytes.load(Ordering::Relaxed),
+            compressed: self.read_compressed_bytes.load(Ordering::Relaxed),
+        }
+    }
+
+    /// Ends all compressions: once this returns, none changes a segment. Call it before the data directory is unlocked.
+    pub fn stop_compressions(&self) {
+        *self.generation() = None;
+    }
+
+    /// Locks the files of sealed segments against replacement and removal. The number counts the truncations, after
+    /// which a segment may have other frames. It is `None` once compressions have been stopped.
+    pub(super) fn generation(&self) -> MutexGuard<'_, Option<u64>> {
+        self.generation.lock()
+    }
+
+    /// The sealed segment that begins at this frame.
+    pub(super) fn sealed(&self, first: u64) -> Option<SealedSegment> {
+        let table = self.table.read();
+        let at = table.sealed.binary_search_by_key(&first, |it| it.first);
+        at.ok().map(|at| table.sealed[at])
+    }
+
+    /// Whether the files of a segment are not complete yet.
+    pub(super) fn is_growing(&self, first: u64) -> bool {
+        self.growing
+            .lock()
+            .iter()
+            .any(|(growing, _)| *growing == first)
+    }
+
+    pub(super) fn cache(&self) -> Arc<SegmentCache> {
+        Arc::clone(&self.cache)
+    }
+
+    pub(super) fn dir(&self) -> &Path {
+        &self.dir
+    }
+
     /// Reads the table.
     pub(crate) fn with_table<T>(&self, work: impl FnOnce(&SegmentTable) -> T) -> T {
         work(&self.table.read())
@@ -279,8 +376,9 @@ impl HistoryFiles {
 
     /// Drops everything cached about a segment that was removed or will change.
     pub(crate) fn drop_cached(&self, first: u64) {
-        self.open_files.lock().remove(first);
-        self.indexes.lock().remove(first);
+        self.open_files.lock().remove(&first);
+        self.open_compressed.lock().remove(&first);
+        self.indexes.lock().remove(&first);
         self.growing.lock().retain(|(growing, _)| *growing != first);
         self.pending_indexes
             .lock()
@@ -312,7 +410,8 @@ impl HistoryFiles {
         let mut pending = self.pending_indexes.lock();
         if let Some(at) = pending.iter().position(|(pending, _)| *pending == first) {
             let (_, entries) = pending.swap_remove(at);
-            self.indexes.lock().insert(first, entries);
+            let weight = entries.len();
+            self.indexes.lock().insert(first, entries, weight);
         }
     }
 
@@ -371,6 +470,12 @@ impl HistoryFiles {
         };
         let choice = match choice {
             Ok(choice) => choice,
+            Err(segment) if segment.compressed_bytes.is_some() => {
+                let read = self.read_compressed(&segment, from, |compressed| {
+                    compressed.read(Index(from), bytes_max as usize, want)
+                });
+                return read.inspect(|read| self.count_compressed(&read.bytes));
+            }
             Err(segment) => {
                 let entries = self.index(&segment, from)?;
                 select_lines(
@@ -417,6 +522,9 @@ impl HistoryFiles {
                 oldest: Index(oldest),
             })?
         };
+        if segment.compressed_bytes.is_some() {
+            return self.read_compressed(&segment, from, |it| it.checksums(Index(from), count_max));
+        }
         let entries = self.index(&segment, from)?;
         Ok(crcs(segment.first, &entries))
     }
@@ -427,12 +535,14 @@ impl HistoryFiles {
             return Ok(Bytes::new());
         };
         let path = self.path(DiskName::HistoryLines(choice.segment));
-        let file = self.file(choice.segment, &path)?;
+        let file = self.file(choice.segment, &path);
+        let file = file.map_err(|source| read_error(&path, source))?;
         let wanted: u64 = choice
             .lines
             .iter()
             .map(|line| u64::from(line.end - line.offset))
             .sum();
+        self.read_plain_bytes.fetch_add(wanted, Ordering::Relaxed);
         if wanted == u64::from(last.end - first.offset) {
             return self
                 .read_span(&file, &path, &choice.lines)
@@ -497,23 +607,27 @@ impl HistoryFiles {
     }
 
     /// The file with the lines of a segment, opened at first use.
-    fn file(&self, first: u64, path: &Path) -> Result<LinesFile, HistoryError> {
+    pub(super) fn file(&self, first: u64, path: &Path) -> io::Result<LinesFile> {
         let growing = self.growing.lock();
         if let Some((_, segment)) = growing.iter().find(|(growing, _)| *growing == first) {
             return Ok(LinesFile::Growing(Arc::clone(segment)));
         }
         drop(growing);
-        if let Some(file) = self.open_files.lock().get(first) {
+        if let Some(file) = self.open_files.lock().get(&first) {
             return Ok(LinesFile::Complete(file));
         }
-        let file = Arc::new(File::open(path).map_err(|source| read_error(path, source))?);
-        self.open_files.lock().insert(first, Arc::clone(&file));
+        let file = Arc::new(File::open(path)?);
+        self.open_files.lock().insert(first, Arc::clone(&file), 1);
+        if !fs::exists(path) {
+            // It was removed meanwhile, and would occupy the disk for as long as it is open.
+            self.open_files.lock().remove(&first);
+        }
         Ok(LinesFile::Complete(file))
     }
 
     /// The index of a sealed segment, if it is cached or its file is not complete yet.
     pub(super) fn index_in_memory(&self, first: u64) -> Option<Arc<[IndexEntry]>> {
-        let cached = self.indexes.lock().get(first);
+        let cached = self.indexes.lock().get(&first);
         cached.or_else(|| {
             let pending = self.pending_indexes.lock();
             let (_, entries) = pending.iter().find(|(pending, _)| *pending == first)?;
@@ -532,11 +646,6 @@ impl HistoryFiles {
             return Ok(entries);
         }
         let path = self.path(DiskName::HistoryIndex(segment.first));
-        let damaged = |offset| HistoryError::Damaged {
-            path: path.clone(),
-            offset,
-            index: Index(from),
-        };
         match load_index(&path, segment.first) {
             Ok((entries, footer))
                 if footer.count == segment.count && footer.bytes == segment.bytes =>
@@ -544,13 +653,15 @@ impl HistoryFiles {
                 let entries: Arc<[IndexEntry]> = entries.into();
                 self.indexes
                     .lock()
-                    .insert(segment.first, Arc::clone(&entries));
+                    .insert(segment.first, Arc::clone(&entries), entries.len());
                 Ok(entries)
             }
-            Ok(_) => Err(damaged(0)),
-            Err(StoreError::Io { source, .. }) => Err(read_error(&path, source)),
-            Err(StoreError::Damaged { offset, .. }) => Err(damaged(offset)),
-            Err(_) => Err(damaged(0)),
+            Ok(_) => Err(HistoryError::Damaged {
+                path,
+                offset: 0,
+                index: Index(from),
+            }),
+            Err(error) => Err(reader_error(error, &path, from)),
         }
     }
 
@@ -631,57 +742,16 @@ fn read_error(path: &Path, source: io::Error) -> HistoryError {
     }
 }
 
-/// A cache of values by segment. It evicts the least recently used ones above a total weight.
-#[derive(Debug)]
-struct LruCache<T: ?Sized> {
-    values: HashMap<u64, (Arc<T>, u64)>,
-    weight_of: fn(&T) -> usize,
-    weight: usize,
-    weight_max: usize,
-    clock: u64,
-}
-
-impl<T: ?Sized> LruCache<T> {
-    fn new(weight_max: usize, weight_of: fn(&T) -> usize) -> Self {
-        Self {
-            values: HashMap::new(),
-            weight_of,
-            weight: 0,
-            weight_max,
-            clock: 0,
-        }
-    }
-
-    fn get(&mut self, key: u64) -> Option<Arc<T>> {
-        self.clock += 1;
-        let (value, used) = self.values.get_mut(&key)?;
-        *used = self.clock;
-        Some(Arc::clone(value))
-    }
-
-    /// Adds a value and evicts the least recently used ones. A value that exceeds the limit alone
-    /// stays until the next insertion.
-    fn insert(&mut self, key: u64, value: Arc<T>) {
-        self.remove(key);
-        let weight = (self.weight_of)(&value);
-        while self.weight + weight > self.weight_max {
-            // Searching all values is cheap enough: there are few, and evictions are rare.
-            let oldest = self
-                .values
-                .iter()
-                .min_by_key(|(_, (_, used))| *used)
-                .map(|(key, _)| *key);
-            let Some(oldest) = oldest else { break };
-            self.remove(oldest);
-        }
-        self.clock += 1;
-        self.weight += weight;
-        self.values.insert(key, (value, self.clock));
-    }
-
-    fn remove(&mut self, key: u64) {
-        if let Some((value, _)) = self.values.remove(&key) {
-            self.weight -= (self.weight_of)(&value);
-        }
+/// The error for a reader that wants frame `index`, after the file `path` could not be loaded.
+pub(super) fn reader_error(error: StoreError, path: &Path, index: u64) -> HistoryError {
+    let offset = match error {
+        StoreError::Io { source, .. } => return read_error(path, source),
+        StoreError::Damaged { offset, .. } => offset,
+        _ => 0,
+    };
+    HistoryError::Damaged {
+        path: path.to_owned(),
+        offset,
+        index: Index(index),
     }
 }

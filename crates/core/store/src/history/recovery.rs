@@ -187,7 +187,13 @@ pub(crate) fn check_lines(
     Ok(())
 }
 
-fn check_line(line: &[u8], entry: &IndexEntry, index: u64, parse: bool) -> Result<(), String> {
+/// Checks one line against its entry. An error describes what is wrong.
+pub(crate) fn check_line(
+    line: &[u8],
+    entry: &IndexEntry,
+    index: u64,
+    parse: bool,
+) -> Result<(), String> {
     if crc32fast::hash(line) != entry.crc {
         return Err("the checksum does not match".to_owned());
     }

@@ -2,26 +2,34 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use tidings_event::{Index, Timestamp};
-use tidings_platform::fs::{self, File, FileExt as _, OpenOptions, OpenOptionsExt as _};
+use tidings_platform::fs::{self, File, FileExt as _};
 use tracing::warn;
 
-use super::index_file::{self, FOOTER_BYTES, Footer, INDEX_HEADER_BYTES, encode_header};
+use super::index_file::{
+    self, FOOTER_BYTES, Footer, INDEX_HEADER_BYTES, encode_header, encode_index,
+};
 use super::reader::{ActiveSegment, SealedSegment};
 use super::recovery::RecoveredSegment;
 use super::{HistoryTruncation, VerifyOnStart, recovery};
+use crate::compressed::CompressedSegment;
 use crate::disk;
 use crate::error::{StoreError, verify_help};
 use crate::layout::DiskName;
 
-/// The two files of a segment.
+/// The files of a segment.
 #[derive(Debug)]
 pub(crate) struct SegmentFiles {
     pub(crate) first: u64,
     pub(crate) lines: PathBuf,
     pub(crate) index: PathBuf,
+    /// The compressed file, if it exists. The other two do not count then, and exist only after a crash.
+    pub(crate) compressed: Option<PathBuf>,
+    /// Whether one of the other two exists beside the compressed file.
+    pub(crate) has_both_forms: bool,
 }
 
 /// The segment to write to, as it was opened or created.
@@ -41,13 +49,17 @@ pub(crate) fn find_segments(
     clean: bool,
     durable_to: Option<Index>,
 ) -> Result<(Vec<SegmentFiles>, Vec<PathBuf>), StoreError> {
-    let mut pairs = BTreeMap::new();
+    // For each segment: whether it has a plain file, and its compressed file.
+    let mut pairs: BTreeMap<u64, (bool, Option<PathBuf>)> = BTreeMap::new();
     let mut indexes = Vec::new();
     let mut leftovers = Vec::new();
     for (name, path) in disk::list(dir, clean)? {
         match DiskName::parse(&name) {
             Some(DiskName::HistoryLines(first)) => {
-                pairs.insert(first, path);
+                pairs.entry(first).or_default().0 = true;
+            }
+            Some(DiskName::HistoryCompressed(first)) => {
+                pairs.entry(first).or_default().1 = Some(path);
             }
             Some(DiskName::HistoryIndex(first)) => indexes.push((first, path)),
             Some(DiskName::HistoryOldest) => {}
@@ -57,7 +69,8 @@ pub(crate) fn find_segments(
         }
     }
     for (first, path) in indexes {
-        if pairs.contains_key(&first) {
+        if let Some((has_plain_file, _)) = pairs.get_mut(&first) {
+            *has_plain_file = true;
             continue;
         }
         let durable = durable_to.is_none_or(|durable_to| first <= durable_to.get());
@@ -75,11 +88,14 @@ pub(crate) fn find_segments(
         }
         leftovers.push(path);
     }
-    let pair = |(first, lines): (u64, PathBuf)| SegmentFiles {
-        first,
-        index: lines.with_extension("idx"),
-        lines,
-    };
+    let pair =
+        |(first, (has_plain_file, compressed)): (u64, (bool, Option<PathBuf>))| SegmentFiles {
+            first,
+            lines: dir.join(DiskName::HistoryLines(first).file_name()),
+            index: dir.join(DiskName::HistoryIndex(first).file_name()),
+            has_both_forms: has_plain_file && compressed.is_some(),
+            compressed,
+        };
     Ok((pairs.into_iter().map(pair).collect(), leftovers))
 }
 
@@ -99,7 +115,7 @@ pub(crate) fn check_follows(
             ),
         )),
         Some(before) if before.next() > pair.first => Err(StoreError::damaged(
-            &pair.lines,
+            pair.compressed.as_ref().unwrap_or(&pair.lines),
             0,
             format!(
                 "frames from {} on are also in the previous segment",
@@ -115,10 +131,10 @@ pub(crate) fn check_follows(
     }
 }
 
-/// Whether the index of the newest segment ends with a valid footer. An invalid one comes from an
+/// Whether the newest segment is compressed, or its index ends with a valid footer. An invalid one comes from an
 /// interrupted seal.
-pub(crate) fn has_valid_footer(pair: &SegmentFiles) -> bool {
-    read_footer(&pair.index).is_ok()
+pub(crate) fn is_sealed(pair: &SegmentFiles) -> bool {
+    pair.compressed.is_some() || read_footer(&pair.index).is_ok()
 }
 
 /// Number of segments in the durable part. Later ones are rebuilt, whether they were synced or not.
@@ -142,7 +158,7 @@ pub(crate) fn count_durable(pairs: &[SegmentFiles], durable_to: Option<Index>) -
 /// Whether a segment's footer never reached the disk: the index is too short for one, or has only
 /// zeros in its place.
 fn was_seal_interrupted(pair: &SegmentFiles) -> bool {
-    let Ok(bytes) = fs::read(&pair.index) else {
+    let (None, Ok(bytes)) = (&pair.compressed, fs::read(&pair.index)) else {
         return false;
     };
     let tail = &bytes[bytes.len().saturating_sub(FOOTER_BYTES)..];
@@ -175,6 +191,11 @@ pub(crate) fn open_sealed(
     pair: &SegmentFiles,
     verify: VerifyOnStart,
 ) -> Result<SealedSegment, StoreError> {
+    if let Some(path) = &pair.compressed {
+        // The plain files are about to be removed, so the compressed one must be intact.
+        let reads_all = verify == VerifyOnStart::All || pair.has_both_forms;
+        return open_compressed(path, pair.first, reads_all);
+    }
     let footer = read_footer(&pair.index)?;
     let metadata = fs::metadata(&pair.lines).map_err(StoreError::io("open", &pair.lines))?;
     if metadata.len() != footer.bytes {
@@ -217,8 +238,26 @@ pub(crate) fn open_sealed(
         first: pair.first,
         count: footer.count,
         bytes: footer.bytes,
+        compressed_bytes: None,
         first_time: footer.first_time,
         last_time: footer.last_time,
+    })
+}
+
+/// Checks the table of a compressed segment; with `reads_all`, every byte.
+fn open_compressed(path: &Path, first: u64, reads_all: bool) -> Result<SealedSegment, StoreError> {
+    let segment = CompressedSegment::open_file(path, first, Arc::default())?;
+    if reads_all {
+        (segment.verify(false, &mut |_| {})).map_err(|error| error.in_file(path))?;
+    }
+    let digest = segment.digest();
+    Ok(SealedSegment {
+        first,
+        count: digest.count,
+        bytes: digest.bytes,
+        compressed_bytes: Some(segment.size()),
+        first_time: digest.first_time,
+        last_time: digest.last_time,
     })
 }
 
@@ -256,11 +295,7 @@ pub(crate) fn open_active(
     // Replace the index durably before the lines are cut. After a failed flush, the old index on
     // disk is in an unknown state. It may end with a footer, and lines must never be shorter than a
     // footer says.
-    let mut bytes = encode_header(pair.first).to_vec();
-    recovered
-        .entries
-        .iter()
-        .for_each(|entry| entry.encode(&mut bytes));
+    let bytes = encode_index(pair.first, &recovered.entries, None);
     disk::replace(&pair.index, &[&bytes])?;
     let mut truncation = None;
     if let Some(what) = recovered.fault {
@@ -306,14 +341,7 @@ fn from_system_time(time: SystemTime) -> Timestamp {
 pub(crate) fn create_segment(dir: &Path, first: u64) -> Result<OpenedSegment, StoreError> {
     let create = |name: DiskName| {
         let path = dir.join(name.file_name());
-        OpenOptions::new()
-            .read(true)
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(disk::FILE_MODE)
-            .open(&path)
-            .map_err(StoreError::io("create", &path))
+        disk::create(&path).map_err(StoreError::io("create", &path))
     };
     let lines = create(DiskName::HistoryLines(first))?;
     let index = create(DiskName::HistoryIndex(first))?;

@@ -9,6 +9,9 @@
 //! ```
 //! The received data is not trusted: a segment is accepted only if each of its lines is a frame
 //! with the expected index, and if the segment as a whole matches the offer.
+//!
+//! Segments arrive as plain lines. A server that compresses its history compresses each older one at once, because all
+//! of them together may not fit its disk. The newest one always stays plain: it may be the active segment.
 
 mod install;
 #[cfg(test)]
@@ -17,6 +20,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::io::{self, BufReader, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use tidings_event::Index;
 use tidings_platform::fs::{self, File, FileExt as _, MetadataExt as _};
@@ -24,12 +28,15 @@ use tracing::{debug, warn};
 
 use self::install::{Install, remove_dir};
 pub(crate) use self::install::{finish_install, unfinished_install};
+use crate::compressed::{CompressedSegment, FileSource, SegmentEncoder};
 use crate::disk;
 use crate::error::StoreError;
-use crate::history::index_file::{self, Footer, IndexEntry, encode_header, index_bytes};
+use crate::history::compression::remove_plain_files;
+use crate::history::digest::index_crc;
+use crate::history::index_file::{self, Footer, IndexEntry, encode_header, encode_index};
 use crate::history::recovery::SCAN_BUFFER_BYTES;
 use crate::history::segments::read_footer;
-use crate::history::{SEGMENT_BYTES_MAX, SegmentDigest, oldest, pin, recovery};
+use crate::history::{SEGMENT_BYTES_MAX, SegmentDigest, oldest, recovery};
 use crate::layout::{DiskName, HISTORY_FOLDER, INCOMING_FOLDER};
 use crate::snapshots;
 use crate::stored_state::{StoredState, checksum};
@@ -124,6 +131,8 @@ pub struct IncomingSnapshot {
     offer: Option<SnapshotOffer>,
     /// The files that are not complete yet.
     missing: BTreeMap<IncomingFile, PartialFile>,
+    /// Size of the newest lines, which stay plain; `None` if all do.
+    plain_bytes: Option<u64>,
 }
 
 impl IncomingSnapshot {
@@ -134,7 +143,14 @@ impl IncomingSnapshot {
             data_dir: data_dir.to_owned(),
             offer: None,
             missing: BTreeMap::new(),
+            plain_bytes: None,
         }
+    }
+
+    /// From now on, compresses received segments that at least `plain_bytes` follow. The data directory must have
+    /// [the format for it](crate::DataDir::allow_compressed_history).
+    pub fn enable_compression(&mut self, plain_bytes: u64) {
+        self.plain_bytes = Some(plain_bytes);
     }
 
     /// Begins with an offer, which replaces an earlier one. Returns the files to fetch: without
@@ -152,7 +168,9 @@ impl IncomingSnapshot {
         self.remove_unrelated(&offer)?;
         for segment in &offer.segments {
             let file = IncomingFile::Segment(segment.first);
-            if let Some(part) = self.find_partial(segment)? {
+            if !self.find_compressed(segment, &offer)?
+                && let Some(part) = self.find_partial(segment)?
+            {
                 self.missing.insert(file, part);
             }
         }
@@ -340,7 +358,13 @@ impl IncomingSnapshot {
             IncomingFile::State => open_state(&path, offer).map(drop),
             IncomingFile::Segment(first) => {
                 match offer.segments.iter().find(|s| s.first == first) {
-                    Some(segment) => self.complete_segment(segment, &path),
+                    Some(segment) => {
+                        let newer = offer.segments.iter().filter(|it| it.first > first);
+                        let newer_bytes: u64 = newer.map(|it| it.bytes).sum();
+                        let compresses =
+                            self.plain_bytes.is_some_and(|it| newer_bytes >= it.max(1));
+                        self.complete_segment(segment, &path, compresses)
+                    }
                     None => return Err(IncomingError::Incomplete { file }),
                 }
             }
@@ -364,7 +388,12 @@ impl IncomingSnapshot {
     }
 
     /// Checks every line, builds the index from them, and compares the result with the offer.
-    fn complete_segment(&self, segment: &SegmentDigest, part: &Path) -> Result<(), IncomingError> {
+    fn complete_segment(
+        &self,
+        segment: &SegmentDigest,
+        part: &Path,
+        compresses: bool,
+    ) -> Result<(), IncomingError> {
         let first = segment.first.get();
         let file = File::open(part).map_err(StoreError::io("open", part))?;
         file.sync_all().map_err(StoreError::io("sync", part))?;
@@ -375,7 +404,7 @@ impl IncomingSnapshot {
         let found = SegmentDigest {
             count: entries.len() as u64,
             bytes: recovered.bytes,
-            index_crc: pin::index_crc(first, entries),
+            index_crc: index_crc(first, entries),
             ..*segment
         };
         if recovered.fault.is_some() || found != *segment {
@@ -389,11 +418,47 @@ impl IncomingSnapshot {
             let file = IncomingFile::Segment(segment.first);
             return Err(IncomingError::WrongContent { file, what });
         }
+        if compresses {
+            let path = self.compressed_path(first);
+            compress_part(segment, part, recovered.entries, &path)?;
+            return Ok(disk::remove_file(part)?);
+        }
         let (lines, index) = self.segment_paths(first);
         fs::rename(part, &lines).map_err(StoreError::io("rename", part))?;
         // Last, because a footer promises complete lines.
         write_index(&index, first, entries, Some(segment.footer()))?;
         Ok(())
+    }
+
+    /// Whether the segment is complete as a compressed file: one that was received before, or a link to the server's own.
+    fn find_compressed(
+        &self,
+        segment: &SegmentDigest,
+        offer: &SnapshotOffer,
+    ) -> Result<bool, StoreError> {
+        let first = segment.first.get();
+        let path = self.compressed_path(first);
+        let is_newest = offer.segments.last() == Some(segment);
+        let is_same = |path: &Path| {
+            let found = CompressedSegment::open_file(path, first, Arc::default());
+            !is_newest && found.is_ok_and(|it| segment.matches_footer(&it.digest().footer()))
+        };
+        if !is_same(&path) {
+            disk::remove_file(&path)?;
+            let own = self.data_dir.join(HISTORY_FOLDER);
+            let own = own.join(DiskName::HistoryCompressed(first).file_name());
+            // Not every file system supports links; then the segment is fetched like any other.
+            if !is_same(&own) || fs::hard_link(&own, &path).is_err() {
+                return Ok(false);
+            }
+        }
+        let staged = self.history_folder();
+        let (lines, index) = self.segment_paths(first);
+        if fs::exists(&lines) || fs::exists(&index) {
+            remove_plain_files(&staged, first)?;
+        }
+        disk::remove_file(&staged.join(DiskName::HistoryPart(first).file_name()))?;
+        Ok(true)
     }
 
     /// Finds what exists of a segment; `None` when it is complete.
@@ -479,6 +544,7 @@ impl IncomingSnapshot {
                 Some(
                     DiskName::HistoryLines(first)
                     | DiskName::HistoryIndex(first)
+                    | DiskName::HistoryCompressed(first)
                     | DiskName::HistoryPart(first),
                 ) if wanted(first) => {}
                 _ => disk::remove_file(&path)?,
@@ -519,6 +585,11 @@ impl IncomingSnapshot {
             staged.join(DiskName::HistoryLines(first).file_name()),
             staged.join(DiskName::HistoryIndex(first).file_name()),
         )
+    }
+
+    fn compressed_path(&self, first: u64) -> PathBuf {
+        let name = DiskName::HistoryCompressed(first).file_name();
+        self.history_folder().join(name)
     }
 
     fn folder(&self) -> PathBuf {
@@ -623,9 +694,26 @@ fn write_index(
     entries: &[IndexEntry],
     footer: Option<Footer>,
 ) -> Result<(), StoreError> {
-    let mut bytes = Vec::with_capacity(index_bytes(entries.len()) as usize);
-    bytes.extend_from_slice(&encode_header(first));
-    entries.iter().for_each(|entry| entry.encode(&mut bytes));
-    let tail = footer.map(|footer| footer.encode());
-    disk::replace(path, &[&bytes, tail.as_ref().map_or(&[], |tail| &tail[..])])
+    disk::replace(path, &[&encode_index(first, entries, footer)])
+}
+
+/// Writes the checked lines in `part` to the compressed file `path`, and reads that back. Uses the fast level, because
+/// the sender waits.
+fn compress_part(
+    segment: &SegmentDigest,
+    part: &Path,
+    entries: Vec<IndexEntry>,
+    path: &Path,
+) -> Result<(), StoreError> {
+    let lines = FileSource::open(part).map_err(StoreError::io("open", part))?;
+    let mut encoder = SegmentEncoder::compressing(*segment, Arc::new(lines), entries.into());
+    encoder.prefer_speed();
+    let temporary = disk::temporary_path(path);
+    let mut file = disk::create(&temporary).map_err(StoreError::io("create", &temporary))?;
+    (encoder.finish(&[], &mut file)).map_err(|error| error.in_copy(part, &temporary))?;
+    file.sync_all()
+        .map_err(StoreError::io("sync", &temporary))?;
+    let written = CompressedSegment::open_file(&temporary, segment.first.get(), Arc::default())?;
+    (written.verify(false, &mut |_| {})).map_err(|error| error.in_file(&temporary))?;
+    fs::rename(&temporary, path).map_err(StoreError::io("rename", &temporary))
 }

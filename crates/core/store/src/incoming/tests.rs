@@ -1,14 +1,14 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use tidings_event::{Limits, NewEvent, Timestamp};
+use tidings_event::{DigestFilter, Limits, NewEvent, Timestamp};
 use tidings_timeline::{Batch, CommandGroup, HistoryReader as _, Settings, Stamper, StateMachine};
 
 use super::install::finish_install_stepwise;
 use super::*;
 use crate::history::{History, HistoryConfig};
 use crate::snapshots::SnapshotStore;
-use crate::{DataDir, PinnedHistory};
+use crate::{DataDir, PinnedHistory, SegmentCompression};
 
 /// Number of frames that fit into one segment.
 const SEGMENT_FRAMES: u64 = 5;
@@ -89,6 +89,15 @@ impl Server {
             segments: pinned.digests().unwrap(),
         };
         (offer, state, pinned)
+    }
+
+    fn compress(&self) {
+        self.history.unsynced().sync().unwrap();
+        for frames in self.history.reader().older_plain_segments(0) {
+            let mut compression =
+                SegmentCompression::begin(self.history.reader(), frames.start, 0).unwrap();
+            while compression.step().unwrap() {}
+        }
     }
 
     fn lines(&self) -> BTreeMap<String, Vec<u8>> {
@@ -180,6 +189,56 @@ fn received_history_is_identical_for_every_length() {
         assert!(incoming.is_empty());
         let report = crate::verify(target.dir.path(), &mut |_| {}).unwrap();
         assert_eq!(report.faults, []);
+    }
+}
+
+#[test]
+fn transfer_works_between_plain_and_compressed_histories() {
+    for case in 0..8 {
+        let [source_compresses, target_compresses, is_sealed] =
+            [1, 2, 4].map(|bit| case & bit != 0);
+        let frames = 4 * SEGMENT_FRAMES - u64::from(!is_sealed);
+        let (source, target) = (Server::with(frames), Server::with(SEGMENT_FRAMES + 1));
+        let mut expected: Vec<Vec<u8>> = source.lines().into_values().collect();
+        expected.retain(|lines| !lines.is_empty());
+        let mut incoming = IncomingSnapshot::new(target.dir.path());
+        target.history.unsynced().sync().unwrap();
+        if source_compresses {
+            source.compress();
+        }
+        if target_compresses {
+            target.compress();
+            // The last two segments stay plain.
+            incoming.enable_compression(expected[3].len() as u64 + 1);
+        }
+        // The target has the first segment. A second attempt finds everything.
+        let missing = expected[1..].concat().len() + source.timeline.snapshot().len();
+        assert_eq!(
+            target.fetch(&mut incoming, &source),
+            missing as u64,
+            "{case}"
+        );
+        assert_eq!(target.fetch(&mut incoming, &source), 0, "{case}");
+        incoming.prepare(active_bytes(&source)).unwrap();
+        let state = incoming.state().unwrap();
+        incoming
+            .install(7, b"meta", |output| state.copy_to(output))
+            .unwrap();
+        drop(target.data);
+
+        let history = reopened(target.dir.path(), frames);
+        for (at, (segment, lines)) in history.segments().iter().zip(&expected).enumerate() {
+            assert_eq!(segment.compressed, target_compresses && at < 2, "{case}");
+            let read = history
+                .reader()
+                .read(segment.first, usize::MAX, &DigestFilter::All);
+            assert_eq!(read.unwrap().bytes, *lines, "{case}");
+        }
+        let report = crate::verify(target.dir.path(), &mut |_| {}).unwrap();
+        assert_eq!(
+            (report.faults, report.repairable, report.frames),
+            (vec![], vec![], frames)
+        );
     }
 }
 

@@ -35,6 +35,10 @@ pub use turn::{Turn, Turns};
 /// faster than waking them from another task.
 const INLINE_WAKE_MAX: usize = 32;
 
+/// Reads of archived frames that run at the same time. Further ones wait without a thread, so a slow archive cannot
+/// use up the threads that read and write local files.
+const ARCHIVE_READS_MAX: usize = 16;
+
 /// Limits of the broker.
 #[derive(Clone, Debug)]
 pub struct BrokerConfig {
@@ -107,6 +111,7 @@ pub struct Broker {
     config: BrokerConfig,
     turns: Turns,
     history_filters: Arc<Semaphore>,
+    archive_reads: Arc<Semaphore>,
     /// Notified at each append; [`Broker::run_wakeups`] then wakes subscriptions.
     appended: Notify,
     closed: AtomicBool,
@@ -128,6 +133,7 @@ impl Broker {
             history: Arc::new(ReadableHistory(history)),
             turns: Turns::new(config.turn_bytes),
             history_filters: Arc::new(Semaphore::new(config.history_filters_max)),
+            archive_reads: Arc::new(Semaphore::new(ARCHIVE_READS_MAX)),
             config,
             appended: Notify::new(),
             closed: AtomicBool::new(false),

@@ -1,9 +1,12 @@
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tidings_event::{DigestFilter, Index, make_readable};
+use tidings_event::{DigestFilter, Index, Timestamp, make_readable};
 
-use crate::{HistoryError, HistoryRead, HistoryReadBackwards, HistoryReader, Segment};
+use crate::{
+    ArchivedSegment, HistoryError, HistoryRead, HistoryReadBackwards, HistoryReader, Segment,
+};
 
 /// The history with payloads that every client can read: see [`make_readable`]. The stored frames, and their
 /// checksums, do not change.
@@ -16,6 +19,14 @@ impl HistoryReader for ReadableHistory {
 
     fn newest(&self) -> Index {
         self.0.newest()
+    }
+
+    fn oldest_local(&self) -> Index {
+        self.0.oldest_local()
+    }
+
+    fn recorded_since(&self, time: Timestamp) -> Index {
+        self.0.recorded_since(time)
     }
 
     fn read(
@@ -50,6 +61,22 @@ impl HistoryReader for ReadableHistory {
 
     fn segments(&self) -> Vec<Segment> {
         self.0.segments()
+    }
+
+    fn is_compressed(&self, first: Index) -> bool {
+        self.0.is_compressed(first)
+    }
+
+    fn archived_segment(&self, frame: Index) -> Option<ArchivedSegment> {
+        self.0.archived_segment(frame)
+    }
+
+    fn read_search_index(
+        &self,
+        segment: &ArchivedSegment,
+        range: Range<u64>,
+    ) -> Result<Bytes, HistoryError> {
+        self.0.read_search_index(segment, range)
     }
 
     fn checksums(&self, from: Index, count_max: usize) -> Result<Vec<u32>, HistoryError> {

@@ -9,6 +9,7 @@ use std::task::{Context, Poll, ready};
 use bytes::{Bytes, BytesMut};
 use thiserror::Error;
 use tidings_event::{DigestFilter, Filter, Index, RouteKey, Selected};
+use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
 use super::ring::RingRead;
@@ -120,7 +121,14 @@ impl Subscription {
         self.routed = false;
         self.ready.clear();
         self.hints.clear();
-        self.reading = None;
+        self.cancel_reading();
+    }
+
+    /// Ends a read that still waits for a permit, so that abandoned reads cannot pile up behind a slow archive.
+    fn cancel_reading(&mut self) {
+        if let Some(reading) = self.reading.take() {
+            reading.abort();
+        }
     }
 
     /// Waits for the next matching frames.
@@ -339,8 +347,9 @@ impl Subscription {
         self.broker.history_reads.fetch_add(1, Ordering::Relaxed);
         // Such a reader must not wait behind searches: it may have to keep up with the publishers.
         let is_cheap = !filter.has_expression();
-        let read = move || {
-            let mut read = history.read(from, bytes_max, &digests)?;
+        let is_archived = from < history.oldest_local();
+        let read = move || history.read(from, bytes_max, &digests);
+        let select = move |mut read: HistoryRead| {
             let wants_all = filter.is_everything()
                 || (!read.other_namespaces && filter.matches_default_namespace());
             if !wants_all {
@@ -353,18 +362,27 @@ impl Subscription {
                 read.bytes = runs.join_detached();
             }
             read.bytes = CountedBytes::count(read.bytes, buffered_total);
-            Ok(read)
+            read
         };
-        if is_cheap {
-            self.reading = Some(tidings_platform::spawn_blocking(move || Some(read())));
-            return;
-        }
-        // A task of its own waits for the permit. A subscription that is not polled would keep it from the others.
-        let permits = Arc::clone(&self.broker.history_filters);
-        self.reading = Some(tokio::spawn(async move {
-            let _permit = permits.acquire().await;
-            tidings_platform::spawn_blocking(read).await.ok()
-        }));
+        // A task of its own waits for a permit. A subscription that is not polled would keep it from the others.
+        let (reads, filters) = (&self.broker.archive_reads, &self.broker.history_filters);
+        self.reading = Some(match (is_archived, is_cheap) {
+            (false, true) => tidings_platform::spawn_blocking(move || Some(read().map(select))),
+            (false, false) => tokio::spawn(run_with_permit(Arc::clone(filters), move || {
+                read().map(select)
+            })),
+            (true, true) => tokio::spawn(run_with_permit(Arc::clone(reads), move || {
+                read().map(select)
+            })),
+            // Filters of local frames must not wait for the archive.
+            (true, false) => {
+                let (reads, filters) = (Arc::clone(reads), Arc::clone(filters));
+                tokio::spawn(async move {
+                    let read = run_with_permit(reads, read).await?;
+                    run_with_permit(filters, move || read.map(select)).await
+                })
+            }
+        });
     }
 
     /// Returns the result of a read from disk. Starts the next read at once, unless the memory limit for
@@ -413,8 +431,23 @@ impl Subscription {
     }
 }
 
+/// Runs blocking work when it gets a permit. `None` if the runtime is stopping.
+async fn run_with_permit<T: Send + 'static>(
+    permits: Arc<Semaphore>,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Option<T> {
+    let permit = permits.acquire_owned().await;
+    // The permit belongs to the thread, which continues if this task is aborted.
+    let work = move || {
+        let _permit = permit;
+        work()
+    };
+    tidings_platform::spawn_blocking(work).await.ok()
+}
+
 impl Drop for Subscription {
     fn drop(&mut self) {
+        self.cancel_reading();
         self.broker
             .router
             .unregister(&self.notifier, self.routes.as_deref());

@@ -2,7 +2,7 @@ pub(crate) mod inboxes;
 pub(crate) mod past_lists;
 pub(crate) mod payload_validation;
 pub(crate) mod permits;
-mod question_slots;
+pub(crate) mod question_slots;
 
 use std::fmt;
 use std::ops::Deref;

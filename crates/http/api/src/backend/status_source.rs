@@ -6,6 +6,11 @@ pub trait StatusSource: Send + Sync + 'static {
     /// Name of its section in `/v1/status`.
     fn name(&self) -> &'static str;
 
+    /// Whether `/v1/status` has its section now.
+    fn has_section(&self) -> bool {
+        true
+    }
+
     /// Its section in `/v1/status`.
     fn status_section(&self) -> Value;
 

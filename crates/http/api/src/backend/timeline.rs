@@ -5,7 +5,9 @@ use futures_util::future::BoxFuture;
 use thiserror::Error;
 use tidings_api_types::ErrorCode;
 use tidings_event::Index;
-use tidings_raft::{RestoreScope, Restored, SaveHistory, SnapshotFileError, SnapshotInfo};
+use tidings_raft::{
+    CompressionStatus, RestoreScope, Restored, SaveHistory, SnapshotFileError, SnapshotInfo,
+};
 use tidings_timeline::{Broker, EncodedCommands, Outcome, StateView};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
@@ -274,8 +276,10 @@ pub struct TimelineStatus {
     pub snapshot: u64,
     /// Number of segments of the history.
     pub segments: u64,
-    /// Size of the history.
+    /// Size of the history on this server's disk.
     pub history_bytes: u64,
+    /// Compression of the history.
+    pub compression: CompressionStatus,
     /// Limit for the memory of the state, while this server is the leader.
     pub state_bytes_max: u64,
     /// Free bytes on the disk, if known.

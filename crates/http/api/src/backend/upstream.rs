@@ -118,12 +118,19 @@ pub enum FollowChunk {
 }
 
 /// Why an event stream ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FollowEnd {
     /// The agent is stopping, or the servers have another timeline now. The client can reconnect at once.
     Closed,
     /// The next frames are no longer retained, and the request was strict.
     Gone,
+    /// The server cannot read the next frames from the archive.
+    Archive {
+        /// The server's error code.
+        code: tidings_api_types::ErrorCode,
+        /// Its message, which names the object.
+        message: String,
+    },
 }
 
 /// An open event stream.

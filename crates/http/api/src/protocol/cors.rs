@@ -17,9 +17,8 @@ const PREFLIGHT_SECONDS_MAX: u32 = 600;
 
 /// The response headers that pages may read, in addition to those that every page may.
 const EXPOSED_HEADERS: &str = "ETag, Retry-After, X-Consul-Index, X-Nomad-Index, X-Nomad-KnownLeader, \
-    X-Nomad-LastContact, X-Nomad-NextToken, X-Tidings-At, X-Tidings-Index, X-Tidings-Severity, \
-    X-Tidings-Summary, X-Tidings-Timeline, \
-    X-Tidings-Unknown, X-Tidings-Unknown-Keys";
+    X-Nomad-LastContact, X-Nomad-NextToken, X-Tidings-At, X-Tidings-Index, X-Tidings-Oldest-Local, \
+    X-Tidings-Severity, X-Tidings-Summary, X-Tidings-Timeline, X-Tidings-Unknown, X-Tidings-Unknown-Keys";
 
 /// Scheme, host and port of a web page, as browsers send them in `Origin`.
 #[derive(Clone, Debug, PartialEq, Eq)]

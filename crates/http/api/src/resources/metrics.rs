@@ -8,6 +8,7 @@ use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, header};
 use tidings_event::Index;
 use tidings_prometheus::{Exposition, MetricsFormat, label};
+use tidings_raft::CompressionStatus;
 
 use crate::access::caller::Caller;
 use crate::app::App;
@@ -176,7 +177,7 @@ fn timeline_metrics(server: &dyn Timeline, timeline: &TimelineStatus, text: &mut
         ),
         (
             "tidings_history_bytes",
-            "Bytes of the history.",
+            "Bytes of the history on this server's disk, after compression.",
             timeline.history_bytes,
         ),
         (
@@ -204,6 +205,7 @@ fn timeline_metrics(server: &dyn Timeline, timeline: &TimelineStatus, text: &mut
             free,
         );
     }
+    compression_metrics(&timeline.compression, text);
     servers_metrics(timeline, text);
     if let Some(peers) = &timeline.peers {
         peers_metrics(peers, text);
@@ -212,6 +214,45 @@ fn timeline_metrics(server: &dyn Timeline, timeline: &TimelineStatus, text: &mut
         "tidings_broker_history_reads_total",
         "Reads from disk for streams that lag behind.",
         broker.history_reads,
+    );
+}
+
+/// Metrics of the plain and the compressed segments on this server's disk.
+fn compression_metrics(compression: &CompressionStatus, text: &mut Exposition) {
+    for (name, help, value) in [
+        (
+            "tidings_history_plain_bytes",
+            "Bytes of the history on this server, before compression.",
+            compression.plain_bytes,
+        ),
+        (
+            "tidings_history_compressed_segments",
+            "Compressed segments of the history.",
+            compression.segments as u64,
+        ),
+        (
+            "tidings_history_compression_backlog_segments",
+            "Segments that wait to be compressed.",
+            compression.backlog_segments as u64,
+        ),
+        (
+            "tidings_history_compression_failing",
+            "1 if a segment could not be compressed.",
+            u64::from(compression.failure.is_some()),
+        ),
+    ] {
+        text.gauge(name, help, value);
+    }
+    text.labelled(
+        "tidings_history_read_bytes_total",
+        "Bytes of frames that were read from this server's segments.",
+        &[
+            (label("tier", "plain"), compression.read_plain_bytes),
+            (
+                label("tier", "compressed"),
+                compression.read_compressed_bytes,
+            ),
+        ],
     );
 }
 

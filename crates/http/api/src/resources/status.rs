@@ -44,7 +44,10 @@ pub(crate) async fn status(
     if let Some(pool) = &app.pool {
         sections.insert("Pool".to_owned(), pool.status_section().await);
     }
-    for source in &app.status_sources {
+    if let Some(spool) = app.inboxes.status_section() {
+        sections.insert("InboxSpool".to_owned(), spool);
+    }
+    for source in app.status_sources.iter().filter(|it| it.has_section()) {
         sections.insert(source.name().to_owned(), source.status_section());
     }
     Ok(json_response(&status))
@@ -98,7 +101,18 @@ async fn describe_server(app: &App, server: &dyn Timeline) -> Result<AgentStatus
     let webhooks = webhooks::metrics::status_section(Arc::clone(&view)).await?;
     let timeline = server.status();
     let broker = server.broker().stats();
-    let agent = describe_agent(app, &timeline.role, timeline.not_ready.as_deref());
+    let mut agent = describe_agent(app, &timeline.role, timeline.not_ready.as_deref());
+    let compression = &timeline.compression;
+    if compression.enabled || compression.segments > 0 {
+        let section = json!({
+            "Enabled": compression.enabled,
+            "Segments": compression.segments,
+            "PlainBytes": compression.plain_bytes,
+            "BacklogSegments": compression.backlog_segments,
+            "Failure": compression.failure,
+        });
+        agent.sections.insert("Compression".to_owned(), section);
+    }
     Ok(AgentStatus {
         term: Some(timeline.term),
         leader: Some(timeline.leader),

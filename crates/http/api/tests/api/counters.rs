@@ -47,7 +47,7 @@ async fn put(server: &Server, token: &str, name: &str, definition: Value) -> Val
     send(server, token, "PUT", &target, &definition).await
 }
 
-async fn add(server: &Server, token: &str, name: &str, definition: Value) -> Value {
+pub async fn add(server: &Server, token: &str, name: &str, definition: Value) -> Value {
     let added = put(server, token, name, definition).await;
     assert_eq!(added["status"], 200, "{added}");
     added

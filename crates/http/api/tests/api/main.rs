@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod access;
+mod archived_frames;
 mod catalog;
 mod counters;
 mod described_api;
@@ -15,6 +16,7 @@ mod gluster_stream;
 mod gzip;
 mod history;
 mod history_chain;
+mod inboxes;
 mod issuers;
 mod layers;
 mod limits;

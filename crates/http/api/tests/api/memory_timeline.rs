@@ -13,8 +13,9 @@ use tidings_api::{
 };
 use tidings_event::{DigestFilter, Index, Limits, NewEvent, Timestamp};
 use tidings_timeline::{
-    Batch, Broker, BrokerConfig, CommandGroup, EncodedCommands, FrameBatch, HistoryError,
-    HistoryRead, HistoryReader, Outcome, RecordChange, Settings, Stamper, StateMachine, StateView,
+    ArchiveFailure, Batch, Broker, BrokerConfig, CommandGroup, EncodedCommands, FrameBatch,
+    HistoryError, HistoryRead, HistoryReadBackwards, HistoryReader, Outcome, RecordChange,
+    Settings, Stamper, StateMachine, StateView,
 };
 use tokio::sync::{Semaphore, watch};
 
@@ -27,6 +28,13 @@ pub struct MemoryHistory {
     /// Makes each read take 10 ms and return one line.
     pub is_slow: AtomicBool,
     pub slow_reads: AtomicUsize,
+    /// The frames before this one count as archived.
+    pub oldest_local: AtomicU64,
+    /// Makes each read of an archived frame fail.
+    pub archive_failure: Mutex<Option<ArchiveFailure>>,
+    /// Makes each read of an archived frame wait, and counts these reads.
+    pub is_archive_stalled: AtomicBool,
+    pub stalled_reads: AtomicUsize,
 }
 
 impl MemoryHistory {
@@ -35,6 +43,26 @@ impl MemoryHistory {
         lines
             .1
             .extend((0..frames.len()).map(|ordinal| frames.line(ordinal)));
+    }
+
+    fn read_archive(&self, index: Index) -> Result<(), HistoryError> {
+        if self.is_archive_stalled.load(Ordering::SeqCst) {
+            self.stalled_reads.fetch_add(1, Ordering::SeqCst);
+        }
+        while self.is_archive_stalled.load(Ordering::SeqCst) {
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        self.archive_failure
+            .lock()
+            .unwrap()
+            .map_or(Ok(()), |failure| {
+                Err(HistoryError::Archive {
+                    object: "s3://events/1.ndjson.zst".to_owned(),
+                    index,
+                    failure,
+                    cause: "a test".to_owned(),
+                })
+            })
     }
 
     fn retain(&self, oldest: Index) {
@@ -46,6 +74,22 @@ impl MemoryHistory {
 }
 
 impl HistoryReader for MemoryHistory {
+    /// Reads one frame, so that a read of a local frame never waits for the archive.
+    fn read_backwards(
+        &self,
+        before: Index,
+        _: usize,
+        want: &DigestFilter,
+    ) -> Result<HistoryReadBackwards, HistoryError> {
+        let first = before.previous().min(self.newest());
+        let bytes = self.read(first, 1, want)?.bytes;
+        Ok(HistoryReadBackwards { bytes, first })
+    }
+
+    fn oldest_local(&self) -> Index {
+        Index(self.oldest_local.load(Ordering::SeqCst)).max(self.oldest())
+    }
+
     fn oldest(&self) -> Index {
         Index(self.lines.lock().unwrap().0 + 1)
     }
@@ -69,6 +113,9 @@ impl HistoryReader for MemoryHistory {
             });
         }
         let mut bytes_max = bytes_max;
+        if from.get() < self.oldest_local.load(Ordering::SeqCst) {
+            self.read_archive(from)?;
+        }
         if self.is_slow.load(Ordering::SeqCst) {
             self.slow_reads.fetch_add(1, Ordering::SeqCst);
             std::thread::sleep(Duration::from_millis(10));
@@ -272,7 +319,8 @@ impl MemoryTimeline {
         self.apply(group);
     }
 
-    fn apply(&self, group: impl Into<EncodedCommands>) -> Vec<Outcome> {
+    /// Applies commands, also while proposals fail.
+    pub fn apply(&self, group: impl Into<EncodedCommands>) -> Vec<Outcome> {
         let inner = &self.inner;
         let mut machine = inner.machine.lock().unwrap();
         let time = Timestamp::from_unix_micros(1_700_000_000_000_000);

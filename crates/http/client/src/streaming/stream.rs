@@ -35,7 +35,7 @@ use std::time::Duration;
 use futures_util::Stream;
 use reqwest::header::HeaderMap;
 use reqwest::{Method, Response};
-use tidings_api_types::ErrorCode;
+use tidings_api_types::{ErrorBody, ErrorCode};
 use tidings_event::{Frame, Index, Severity};
 use tokio::time::Instant;
 
@@ -559,6 +559,18 @@ pub(crate) fn timeline_of(headers: &HeaderMap) -> Option<String> {
     (!name.is_empty() && name.len() <= TIMELINE_BYTES_MAX).then(|| name.to_owned())
 }
 
+/// The error in the last line of a stream whose agent cannot read the archive.
+fn error_in(line: &[u8]) -> Option<ClientError> {
+    let json = line.starts_with(br#"{"Error":"#).then_some(line)?;
+    let ErrorBody { error } = serde_json::from_slice(json).ok()?;
+    Some(ClientError::Refused {
+        status: error.code.status().unwrap_or(500),
+        code: error.code.as_str().to_owned(),
+        message: error.message,
+        retry_after: None,
+    })
+}
+
 impl OpenStream {
     async fn next_line(&mut self) -> Result<Line, ClientError> {
         let limit = self.server.config().silence_max();
@@ -566,6 +578,9 @@ impl OpenStream {
             let line = self.splitter.next_line();
             let line = line.map_err(|long| ClientError::LineTooLong { limit: long.limit })?;
             if let Some(line) = line {
+                if let Some(error) = error_in(&line) {
+                    return Err(error);
+                }
                 let excerpt = line.slice(..line.len().min(EXCERPT_BYTES));
                 return Line::parse(line).map_err(|_| ClientError::NotAFrame {
                     gist: String::from_utf8_lossy(&excerpt).into_owned(),

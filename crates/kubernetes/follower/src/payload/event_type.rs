@@ -21,7 +21,7 @@ pub(crate) fn event_type(topic: &str, previous: Option<&str>, current: &str) -> 
         return "Created";
     };
     let payloads = [previous, current];
-    let objects = payloads.map(|it| it.get("Object"));
+    let objects = payloads.map(|it| it.split_at_object().1);
     let states = payloads.map(|it| it.get("Status").get("State").text());
     let became = |state: &str| states[0] != state && states[1] == state;
     let specs = objects.map(|it| it.get("spec"));
@@ -66,13 +66,13 @@ pub(crate) fn event_type(topic: &str, previous: Option<&str>, current: &str) -> 
 
 /// The UID of the object in a payload.
 pub(crate) fn uid_of(payload: &str) -> Json<'_> {
-    Json(payload).get("Object").get("metadata").get("uid")
+    Json(payload).open("Object").open("metadata").get("uid")
 }
 
 /// The type of the most serious failure that only the current version of a Pod has.
 fn new_failure(previous: Json<'_>, current: Json<'_>) -> Option<&'static str> {
     let failures = |payload: Json<'_>| -> Vec<Failure> {
-        let failures = payload.get("Status").get("Failures").items();
+        let failures = payload.open("Status").get("Failures").items();
         failures
             .filter_map(|it| serde_json::from_str(it.0).ok())
             .collect()

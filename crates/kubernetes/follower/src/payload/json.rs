@@ -1,6 +1,6 @@
 use std::borrow::Cow;
 
-use tidings_event::{Timestamp, fields_of, items_of, string_of};
+use tidings_event::{Timestamp, fields_of, items_of, string_of, text_from_field};
 
 /// The text of a valid JSON value, or an empty text for a missing one.
 ///
@@ -8,7 +8,44 @@ use tidings_event::{Timestamp, fields_of, items_of, string_of};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Json<'a>(pub(crate) &'a str);
 
+/// An object whose end was not searched. Reading one of its first fields does not scan the others.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct OpenObject<'a>(&'a str);
+
+/// The text of bytes that are almost always UTF-8. The lossy conversion is several times slower than the check.
+pub(crate) fn lossy_text(bytes: &[u8]) -> Cow<'_, str> {
+    std::str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed)
+}
+
+impl<'a> OpenObject<'a> {
+    /// See [`Json::get`].
+    pub(crate) fn get(self, name: &str) -> Json<'a> {
+        Json(self.0).get(name)
+    }
+
+    /// See [`Json::open`].
+    pub(crate) fn open(self, name: &str) -> OpenObject<'a> {
+        Json(self.0).open(name)
+    }
+}
+
 impl<'a> Json<'a> {
+    /// A field of an object, to read only some of its own fields.
+    pub(crate) fn open(self, name: &str) -> OpenObject<'a> {
+        OpenObject(text_from_field(self.0, name).unwrap_or_default())
+    }
+
+    /// Splits a payload at its last field, `Object`, without scanning that. Returns the start of the payload, in which
+    /// `Object` has no value, and the object.
+    pub(crate) fn split_at_object(self) -> (Json<'a>, Json<'a>) {
+        let rest = text_from_field(self.0, "Object").unwrap_or_default();
+        let start = &self.0[..self.0.len() - rest.len()];
+        (
+            Json(start),
+            Json(rest.strip_suffix('}').unwrap_or_default()),
+        )
+    }
+
     /// A field of an object.
     pub(crate) fn get(self, name: &str) -> Json<'a> {
         let field = fields_of(self.0).find(|(other, _)| other == name);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::json::Json;
+use super::json::{Json, OpenObject};
 use crate::kind::{EVENT_TOPIC, NODE_TOPIC, POD_TOPIC, split_api_version, topic_of};
 
 /// Maximum number of owners of one object, with those of its owners. Each has two filter keys.
@@ -64,7 +64,7 @@ impl Lineage {
         if topic == EVENT_TOPIC {
             return Lineage::of_event(object, find);
         }
-        let metadata = object.get("metadata");
+        let metadata = object.open("metadata");
         let mut lineage = Lineage::default();
         for owner in metadata
             .get("ownerReferences")
@@ -83,7 +83,7 @@ impl Lineage {
             }
         }
         lineage.node_name = match topic {
-            POD_TOPIC => object.get("spec").get("nodeName").line(NAME_BYTES_MAX),
+            POD_TOPIC => object.open("spec").get("nodeName").line(NAME_BYTES_MAX),
             NODE_TOPIC => metadata.get("name").line(NAME_BYTES_MAX),
             _ => String::new(),
         };
@@ -110,7 +110,8 @@ impl Lineage {
 
     /// Reads the lineage of an object from its stored payload.
     pub(crate) fn of_payload(payload: &str) -> Lineage {
-        let [owners, node_name] = Json(payload).pick(["Owners", "NodeName"]);
+        let (start, _) = Json(payload).split_at_object();
+        let [owners, node_name] = start.pick(["Owners", "NodeName"]);
         let reference = |owner: Json<'_>| {
             let [topic, kind, name] = owner
                 .pick(["Topic", "Kind", "Name"])
@@ -150,8 +151,8 @@ impl Lineage {
 }
 
 /// The Deployment of a Pod whose ReplicaSet is unknown. A Deployment names a ReplicaSet after itself and this label.
-fn implied_deployment(owner: &Reference, metadata: Json<'_>) -> Option<Reference> {
-    let hash = metadata.get("labels").get("pod-template-hash").text();
+fn implied_deployment(owner: &Reference, metadata: OpenObject<'_>) -> Option<Reference> {
+    let hash = metadata.open("labels").get("pod-template-hash").text();
     let name = owner.name.strip_suffix(&*hash)?.strip_suffix('-')?;
     (owner.topic == "KubeReplicaSet").then(|| Reference::new("apps", "Deployment", name.to_owned()))
 }

@@ -3,7 +3,7 @@ use serde_json::json;
 use tidings_event::Timestamp;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::json::Json;
+use super::json::{Json, OpenObject, lossy_text};
 use super::reducer::Reducer;
 use super::status_rules::status_of;
 use crate::kind::ObjectKind;
@@ -36,7 +36,7 @@ impl Record {
         kind: &ObjectKind,
         object: &str,
     ) -> Result<Record, NoName> {
-        let metadata = Json(object).get("metadata");
+        let metadata = Json(object).open("metadata");
         let name = metadata.get("name").text();
         if name.is_empty() {
             return Err(NoName);
@@ -91,7 +91,7 @@ impl Record {
             name,
             resource_version: String::new(),
             digest,
-            payload: String::from_utf8_lossy(payload).into_owned(),
+            payload: lossy_text(payload).into_owned(),
         }
     }
 
@@ -102,7 +102,7 @@ impl Record {
     }
 
     pub(crate) fn object(&self) -> Json<'_> {
-        Json(&self.payload).get("Object")
+        Json(&self.payload).split_at_object().1
     }
 
     /// Whether a part was left out because of its size.
@@ -123,7 +123,7 @@ impl Record {
     /// Of an Event: when the API server received its first occurrence.
     pub(crate) fn creation_time(&self) -> Option<Timestamp> {
         self.object()
-            .get("metadata")
+            .open("metadata")
             .get("creationTimestamp")
             .time()
     }
@@ -140,9 +140,9 @@ impl Record {
 }
 
 /// An object with only the fields that identify it.
-fn identity(kind: &ObjectKind, metadata: Json<'_>) -> serde_json::Value {
+fn identity(kind: &ObjectKind, metadata: OpenObject<'_>) -> serde_json::Value {
     let names = ["name", "namespace", "uid", "resourceVersion"];
-    let fields = names.into_iter().zip(metadata.pick(names));
+    let fields = names.into_iter().map(|name| (name, metadata.get(name)));
     let fields = fields.filter(|(_, value)| value.is_set());
     let metadata: serde_json::Value = fields.map(|(name, value)| (name, value.text())).collect();
     json!({ "kind": kind.resource.kind, "apiVersion": kind.resource.api_version(), "metadata": metadata })

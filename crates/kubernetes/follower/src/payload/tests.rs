@@ -3,6 +3,7 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 use tidings_kubernetes_client::Resource;
 
+use super::json::Json;
 use super::record::{OBJECT_BYTES_MAX, Record};
 use super::reducer::{Reducer, STRING_BYTES_MAX};
 use crate::config::KubernetesConfig;
@@ -259,6 +260,19 @@ fn value() -> impl Strategy<Value = Value> {
 }
 
 proptest! {
+    #[test]
+    fn partial_reads_of_a_payload_equal_whole_ones(spec in value(), status in value(), name in "Pod|Job|Event") {
+        let record = record(&name, json!({ "spec": spec, "status": status }));
+        let payload = Json(&record.payload);
+        let (start, object) = payload.split_at_object();
+        prop_assert_eq!(object, payload.get("Object"));
+        prop_assert_eq!(start.pick(["Status", "Count"]), payload.pick(["Status", "Count"]));
+        for field in ["name", "a", "conditions"] {
+            let open = payload.open("Object").open("spec");
+            prop_assert_eq!(open.get(field), object.get("spec").get(field));
+        }
+    }
+
     #[test]
     fn copying_whole_values_gives_the_same_valid_payload(spec in value(), status in value(), name in "Pod|Job|Secret|Event") {
         let object = json!({ "spec": spec, "status": status, "data": spec });

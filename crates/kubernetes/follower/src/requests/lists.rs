@@ -9,6 +9,7 @@ use tokio::sync::mpsc;
 use tokio::task::coop::consume_budget;
 
 use crate::model::Kubernetes;
+use crate::payload::json::lossy_text;
 use crate::payload::record::Record;
 use crate::payload::reducer::Reducer;
 use crate::update::{Ending, Update, WatchUpdate};
@@ -61,11 +62,7 @@ impl<'a> Pages<'a> {
         }
         let mut records = Vec::with_capacity(page.items.len());
         for item in page.items {
-            match Record::new(
-                self.reducer,
-                &self.watch.kind,
-                &String::from_utf8_lossy(&item),
-            ) {
+            match Record::new(self.reducer, &self.watch.kind, &lossy_text(&item)) {
                 Ok(record) => records.push(record),
                 Err(error) => {
                     let skipped = WatchUpdate::Skipped(error.to_string());

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures_util::FutureExt as _;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use tidings_kubernetes_client::{Client, Error, Line, PageQuery, Scope, Status};
@@ -15,7 +16,7 @@ use tokio::time::sleep;
 use super::lists::Pages;
 use crate::change::Action;
 use crate::kind::ObjectKind;
-use crate::payload::json::Json;
+use crate::payload::json::{Json, lossy_text};
 use crate::payload::record::Record;
 use crate::payload::reducer::Reducer;
 use crate::update::{Ending, Opening, Start, Update, WatchUpdate};
@@ -28,6 +29,9 @@ pub(super) const RETRY_DELAY: Backoff =
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
 /// A watch that has lasted this long has worked, and is reopened at once.
 const WORKING_DURATION_MIN: Duration = Duration::from_millis(900);
+/// Size at which lines are sent to the tracker although more have arrived. Its channel has room for 32 such batches, so
+/// this task reduces the objects of the next proposal while the tracker builds one.
+const BATCH_BYTES: usize = 32 << 10;
 /// Time until a forbidden identity is requested again. Each attempt appears in the cluster's audit log.
 const IDENTITY_RETRY_DELAY: Duration = Duration::from_secs(3600);
 /// Every cluster has this namespace, and none can delete it. So its UID identifies the cluster.
@@ -52,12 +56,29 @@ enum Stop {
     Request(Error),
 }
 
+/// The lines that have arrived without a pause.
+#[derive(Default)]
+struct Batch {
+    updates: Vec<WatchUpdate>,
+    bytes: usize,
+}
+
 #[derive(Deserialize)]
 struct WatchLine<'a> {
     #[serde(borrow)]
     r#type: Cow<'a, str>,
     #[serde(borrow)]
     object: &'a RawValue,
+}
+
+impl Batch {
+    fn push(&mut self, update: WatchUpdate) {
+        self.bytes += match &update {
+            WatchUpdate::Changed(_, record) => record.bytes(),
+            _ => size_of::<WatchUpdate>(),
+        };
+        self.updates.push(update);
+    }
 }
 
 impl From<Error> for Stop {
@@ -147,6 +168,15 @@ impl WatchTask {
         sent.map_err(|_| Stop::Cancelled)
     }
 
+    async fn send_batch(&self, watch: &Watch, batch: &mut Batch) -> Result<(), Stop> {
+        let Batch { updates, .. } = std::mem::take(batch);
+        if updates.is_empty() {
+            return Ok(());
+        }
+        let sent = self.updates.send(Update::Lines(watch.clone(), updates));
+        sent.await.map_err(|_| Stop::Cancelled)
+    }
+
     async fn open_and_read(&mut self, watch: &Watch) -> Result<(), Stop> {
         // A list without a version shows how far the cluster is, and whether the kind is permitted.
         let all = Scope {
@@ -177,8 +207,17 @@ impl WatchTask {
         let mut lines = opened.map_err(stop_of_watch)?;
         let opened_at = Instant::now();
         self.send(watch, WatchUpdate::Opened).await?;
+        let mut batch = Batch::default();
         let result = loop {
-            let update = match lines.next().await {
+            let arrived = (batch.bytes < BATCH_BYTES).then(|| lines.next().now_or_never());
+            let line = match arrived.flatten() {
+                Some(line) => line,
+                None => {
+                    self.send_batch(watch, &mut batch).await?;
+                    lines.next().await
+                }
+            };
+            let update = match line {
                 Ok(Some(Line::Complete(line))) if line.trim_ascii().is_empty() => continue,
                 Ok(Some(Line::Complete(line))) => match self.parse(watch, &line).await {
                     Ok(update) => update,
@@ -194,8 +233,9 @@ impl WatchTask {
                 // If the cause remains, the next request reports it.
                 Err(_) => break Err(Stop::Ended(Ending::Cut)),
             };
-            self.send(watch, update).await?;
+            batch.push(update);
         };
+        self.send_batch(watch, &mut batch).await?;
         self.has_worked = opened_at.elapsed() >= WORKING_DURATION_MIN;
         result
     }
@@ -248,8 +288,7 @@ impl WatchTask {
     }
 
     async fn parse(&self, watch: &Watch, line: &[u8]) -> Result<WatchUpdate, Stop> {
-        let line =
-            std::str::from_utf8(line).map_or_else(|_| String::from_utf8_lossy(line), Cow::Borrowed);
+        let line = lossy_text(line);
         let line: WatchLine<'_> = match serde_json::from_str(&line) {
             Ok(line) => line,
             // The text of the error can quote the line, which can have a secret.

@@ -247,6 +247,12 @@ impl Tracker<Kubernetes> for KubernetesTracker {
                 true
             }
             Update::Watch(watch, update) => self.on_watch_update(follower, &watch, update),
+            Update::Lines(watch, updates) => {
+                for update in updates {
+                    self.on_update(follower, Update::Watch(watch.clone(), update), now);
+                }
+                return None;
+            }
         };
         if is_changed {
             self.refresh(follower);

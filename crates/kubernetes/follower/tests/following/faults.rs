@@ -154,6 +154,35 @@ async fn error_in_a_watch_is_a_problem_until_the_position_can_continue() {
 }
 
 #[tokio::test]
+async fn lines_that_arrive_together_with_an_error_are_stored_in_order() {
+    let (cluster, timeline) = Cluster::with_kinds(&["pods"]).await;
+    let follower = cluster.follow(&timeline, 1).await;
+    let names: Vec<_> = (0..300).map(|it| format!("p{it}")).collect();
+    cluster.server.script(|it| {
+        for (number, name) in names.iter().enumerate() {
+            let metadata =
+                json!({ "name": name, "namespace": "shop", "resourceVersion": "$VERSION" });
+            let pod = json!({ "metadata": metadata, "spec": "x".repeat(number * 37 % 2_000) });
+            it.send_line(
+                "Pod",
+                &json!({ "type": "ADDED", "object": pod }).to_string(),
+            );
+        }
+        it.send_line(
+            "Pod",
+            r#"{"type":"ERROR","object":{"code":500,"message":"etcd is down"}}"#,
+        );
+    });
+    until_problem(&follower, "etcd is down").await;
+    let expected: Vec<_> = names.iter().map(|it| format!("Created {it}")).collect();
+    assert_outline(
+        &timeline,
+        &expected.iter().map(String::as_str).collect::<Vec<_>>(),
+    )
+    .await;
+}
+
+#[tokio::test]
 async fn bookmark_moves_the_position_so_that_no_list_is_needed() {
     let (cluster, timeline) = Cluster::with_kinds(&["pods"]).await;
     let follower = cluster.follow(&timeline, 1).await;

@@ -1,9 +1,6 @@
 //! `tidings server recover`: continues with one surviving server after the majority is lost.
 
-use std::fs;
-use std::io;
-use std::os::unix::fs::{MetadataExt as _, lchown};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
@@ -14,6 +11,7 @@ use tidings_raft::{FormerServer, Recovery};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use crate::agents::file_owner::return_files_to_owner;
 use crate::terminal::confirmation::confirm;
 use crate::terminal::output::{self, OutputArgs, format_number};
 use crate::terminal::printable::printable;
@@ -107,27 +105,4 @@ async fn check_stopped(others: &[FormerServer]) -> anyhow::Result<()> {
         ),
         None => Ok(()),
     }
-}
-
-/// Gives files that root has created to the owner of the data directory, whose agent could not read them.
-fn return_files_to_owner(data_dir: &Path) -> io::Result<()> {
-    let owner = fs::metadata(data_dir)?;
-    if owner.uid() == 0 || !rustix::process::geteuid().is_root() {
-        return Ok(());
-    }
-    let mut folders = vec![data_dir.to_owned()];
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(folder)? {
-            let entry = entry?;
-            // Does not follow a symbolic link.
-            let metadata = entry.metadata()?;
-            if metadata.uid() == 0 {
-                lchown(entry.path(), Some(owner.uid()), Some(owner.gid()))?;
-            }
-            if metadata.is_dir() {
-                folders.push(entry.path());
-            }
-        }
-    }
-    Ok(())
 }

@@ -12,24 +12,24 @@ use anyhow::Context as _;
 use futures_util::{Stream, TryStreamExt as _, stream};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
-use tidings_delivery::commands_to_remove_secrets;
+use tidings_backup::{
+    Encryption, SnapshotReader, SnapshotSecret, commands_without_secrets, open_snapshot,
+};
 use tidings_raft::{
     SnapshotFileError, SnapshotInfo, snapshot_inspect_state, snapshot_with_changed_records,
     snapshot_without_history,
 };
-use tidings_timeline::{CommandGroup, RecordChange, StateView};
+use tidings_timeline::StateView;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, ReadBuf, duplex};
 use tokio::task::JoinHandle;
 
-use crate::agents::snapshot::encryption::{self, Encryption, SnapshotReader, SnapshotSecret};
+use crate::agents::archived_frames::ArchivedFrames;
 use crate::failure::UsageError;
 
 /// Capacity of the pipe between a file and its verification or upload, in bytes.
 const PIPE_BYTES: usize = 256 << 10;
 /// Largest piece of a file that is sent at once, in bytes.
 const CHUNK_BYTES: usize = 64 << 10;
-/// Prefix of the records with applications, each of which has a secret. Stored, so it does not change.
-const APPLICATION_RECORDS: &str = "app/";
 
 /// A progress bar on standard error; hidden if that is not a terminal.
 pub fn progress_bar(bytes: Option<u64>) -> ProgressBar {
@@ -52,15 +52,25 @@ pub struct VerifiedSnapshot {
     /// Whether it has webhooks, inboxes or applications with secrets.
     #[serde(rename = "Secrets")]
     pub has_secrets: bool,
+    /// Older frames that the timeline has only in its archive.
+    #[serde(rename = "Archived", skip_serializing_if = "Option::is_none")]
+    pub archived: Option<ArchivedFrames>,
 }
 
 /// Verifies a whole snapshot.
 async fn verify(
     reader: impl AsyncRead + Unpin + Send,
 ) -> Result<VerifiedSnapshot, SnapshotFileError> {
-    let has_secrets = |state: &StateView| !commands_without_secrets(state).is_empty();
-    let (info, has_secrets) = snapshot_inspect_state(reader, has_secrets).await?;
-    Ok(VerifiedSnapshot { info, has_secrets })
+    let inspect = |state: &StateView| {
+        let has_secrets = !commands_without_secrets(state).is_empty();
+        (has_secrets, ArchivedFrames::of(state))
+    };
+    let (info, (has_secrets, archived)) = snapshot_inspect_state(reader, inspect).await?;
+    Ok(VerifiedSnapshot {
+        archived: archived.and_then(|it| it.before(info.oldest)),
+        info,
+        has_secrets,
+    })
 }
 
 /// A snapshot file that is open for reading.
@@ -98,7 +108,7 @@ impl SnapshotFile {
             file: self.file,
             bar: self.bar,
         };
-        let done = match encryption::open(file, self.secret.as_ref()).await {
+        let done = match open_snapshot(file, self.secret.as_ref()).await {
             Ok(reader) => read(reader).await,
             Err(error) => Err(SnapshotFileError::Read(error)),
         };
@@ -142,7 +152,7 @@ pub fn stream_state(
     let (reader, writer) = duplex(PIPE_BYTES);
     let copying: JoinHandle<io::Result<()>> = tokio::spawn(async move {
         let file = tokio::fs::File::open(path).await?;
-        let file = encryption::open(file, secret.as_ref()).await?;
+        let file = open_snapshot(file, secret.as_ref()).await?;
         let copied = snapshot_without_history(file, writer).await;
         copied.map_err(io::Error::other)
     });
@@ -209,17 +219,6 @@ impl SecretRemoval {
         tokio::try_join!(receiving, writing)?;
         copying.await?.context("the received snapshot is invalid")
     }
-}
-
-/// The commands that remove all secrets from the records.
-fn commands_without_secrets(view: &StateView) -> CommandGroup {
-    let mut group = commands_to_remove_secrets(view);
-    tidings_inboxes::remove_inbox_secrets(view, &mut group);
-    for (name, _) in view.records(APPLICATION_RECORDS) {
-        let removed = group.change_record(RecordChange { name, cas: None }, None);
-        debug_assert!(removed.is_ok(), "the name was valid when it was written");
-    }
-    group
 }
 
 /// Writes a snapshot to a temporary file next to its destination and verifies it meanwhile. The file is renamed when it

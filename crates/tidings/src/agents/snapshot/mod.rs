@@ -1,7 +1,6 @@
 //! `tidings snapshot`: saves a timeline to one file, inspects the file, and restores the state or a whole cluster
 //! from it.
 
-mod encryption;
 mod file;
 
 use std::fmt::Write as _;
@@ -12,11 +11,13 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use tidings_agent::Installation;
 use tidings_client::{Client, SaveFreshness, SaveRequest, StateRestored};
-use tidings_raft::{LogCompression, SnapshotInfo, create_cluster_from_snapshot};
+use tidings_raft::{LogCompression, SnapshotInfo, create_cluster_inspecting_state};
 
-use self::encryption::SnapshotSecret;
-use self::file::{SecretRemoval, SnapshotFile, SnapshotWriter, VerifiedSnapshot, progress_bar};
+pub use self::file::progress_bar;
+use self::file::{SecretRemoval, SnapshotFile, SnapshotWriter, VerifiedSnapshot};
+use crate::agents::archived_frames::ArchivedFrames;
 use crate::options::connection::Connection;
+use crate::options::snapshot_key::read_snapshot_key;
 use crate::process::interrupt::Interrupt;
 use crate::terminal::confirmation::confirm;
 use crate::terminal::output::{self, Format, OutputArgs, format_bytes, format_number, pluralize};
@@ -160,7 +161,7 @@ pub async fn run(verb: SnapshotVerb, connection: Connection) -> anyhow::Result<E
 async fn save(args: SaveArgs, client: Client) -> anyhow::Result<()> {
     let path = &args.file;
     let failed = || format!("cannot save a snapshot to {}", path.display());
-    let secret = SnapshotSecret::read(args.key_file.as_deref())?;
+    let secret = read_snapshot_key(args.key_file.as_deref())?;
     let mut file = SnapshotWriter::create(path, args.force, secret.as_ref())?;
     let request = SaveRequest {
         history: !args.state_only,
@@ -196,12 +197,15 @@ async fn save(args: SaveArgs, client: Client) -> anyhow::Result<()> {
             false => "",
         };
         let summary = summary(&saved.info);
-        format!("saved {}: {summary}\n{hint}", path.display())
+        let archived = saved.archived.as_ref().map_or(String::new(), |archived| {
+            format!("The file does not contain {archived}\n")
+        });
+        format!("saved {}: {summary}\n{archived}{hint}", path.display())
     })
 }
 
 async fn inspect(args: InspectArgs) -> anyhow::Result<()> {
-    let secret = SnapshotSecret::read(args.key_file.as_deref())?;
+    let secret = read_snapshot_key(args.key_file.as_deref())?;
     let file = SnapshotFile::open(&args.file, secret).await?;
     let verified = file.inspect().await?;
     let output = match args.json {
@@ -216,7 +220,7 @@ async fn inspect(args: InspectArgs) -> anyhow::Result<()> {
 async fn restore(args: RestoreArgs, client: Client) -> anyhow::Result<()> {
     let path = &args.file;
     // Verify the whole file before asking for confirmation.
-    let secret = SnapshotSecret::read(args.key_file.as_deref())?;
+    let secret = read_snapshot_key(args.key_file.as_deref())?;
     let file = SnapshotFile::open(path, secret.clone()).await?;
     let info = file.inspect().await?.info;
     if !args.yes {
@@ -244,12 +248,14 @@ async fn create_cluster(args: RestoreArgs, data_dir: &Path) -> anyhow::Result<()
         Some(name) => name,
         None => tidings_agent::Config::default().node.name,
     };
-    let secret = SnapshotSecret::read(args.key_file.as_deref())?;
+    let secret = read_snapshot_key(args.key_file.as_deref())?;
     let file = SnapshotFile::open(&args.file, secret).await?;
     // Afterwards, the restored files would look like those of the first release.
     let installation = Installation::of(data_dir, LogCompression::default());
-    let info = file
-        .read_with(|reader| create_cluster_from_snapshot(data_dir, &node, reader))
+    let (info, archived) = file
+        .read_with(|reader| {
+            create_cluster_inspecting_state(data_dir, &node, reader, ArchivedFrames::of)
+        })
         .await
         .with_context(|| {
             format!(
@@ -261,6 +267,16 @@ async fn create_cluster(args: RestoreArgs, data_dir: &Path) -> anyhow::Result<()
     installation
         .record(data_dir)
         .with_context(|| format!("cannot write to {}", data_dir.display()))?;
+    if let Some(archived) = archived.and_then(|it| it.before(info.oldest)) {
+        match archived.last.next() == info.oldest {
+            true => eprintln!(
+                "note: the new cluster reads {archived}; configure [archive] as before. The archive may have newer events than this file: `tidings archive restore` keeps them"
+            ),
+            false => eprintln!(
+                "warning: the new cluster does not have {archived}, because the file lacks the frames after them; to keep them, use `tidings archive restore` instead"
+            ),
+        }
+    }
     output::print_response(&info, args.output, |info, _| {
         create_summary(info, data_dir, &node)
     })
@@ -299,7 +315,11 @@ fn summary(info: &SnapshotInfo) -> String {
 
 /// Describes a snapshot in detail.
 fn details(verified: &VerifiedSnapshot) -> String {
-    let VerifiedSnapshot { info, has_secrets } = verified;
+    let VerifiedSnapshot {
+        info,
+        has_secrets,
+        archived,
+    } = verified;
     let frames = match info.segments {
         0 => "not included".to_owned(),
         segments => format!(
@@ -344,6 +364,9 @@ fn details(verified: &VerifiedSnapshot) -> String {
         ),
     ] {
         let _ = writeln!(text, "{name:14}{value}");
+    }
+    if let Some(archived) = archived {
+        let _ = writeln!(text, "{:14}{archived}", "not included");
     }
     text
 }
@@ -394,6 +417,7 @@ mod tests {
         let verified = |info| VerifiedSnapshot {
             info,
             has_secrets: false,
+            archived: None,
         };
         assert_eq!(
             details(&verified(info())),

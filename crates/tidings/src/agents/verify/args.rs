@@ -12,6 +12,9 @@ pub struct VerifyArgs {
     /// Data directory to check; its agent must be stopped
     #[arg(long, value_name = "DIR", required_unless_present_any = ["cluster", "head", "against"])]
     pub data_dir: Option<PathBuf>,
+    /// Configuration of the server, with which --data-dir also checks the archived history (repeatable)
+    #[arg(long, value_name = "FILE|DIR", requires = "data_dir")]
+    pub config: Vec<PathBuf>,
     /// Compare the histories of all servers line by line, and report the first frame that differs
     #[arg(long, conflicts_with = "data_dir")]
     pub cluster: bool,

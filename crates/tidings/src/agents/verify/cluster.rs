@@ -45,6 +45,8 @@ struct ComparedServer {
     client: Client,
     timeline: Option<String>,
     oldest: Index,
+    /// The oldest frame on its disk, if older ones are in the archive.
+    oldest_local: Option<Index>,
     newest: Index,
 }
 
@@ -92,17 +94,19 @@ pub async fn run(args: VerifyArgs, client: Client) -> anyhow::Result<ExitCode> {
         .windows(2)
         .any(|pair| pair[0].timeline != pair[1].timeline);
     let mut range = (Index::ZERO, Index::ZERO);
-    let mut difference = None;
+    let (mut difference, mut archive_fault) = (None, None);
     if servers.len() > 1 && !timelines_differ {
-        (range, difference) = compare(&servers, reads_lines).await?;
+        (range, difference) = compare(&servers, reads_lines, &mut archive_fault).await?;
     }
-    let all_same = difference.is_none() && !timelines_differ && skipped.is_empty();
+    let all_same =
+        difference.is_none() && !timelines_differ && skipped.is_empty() && archive_fault.is_none();
     let report = Report {
         servers: &servers,
         skipped: &skipped,
         timelines_differ,
         range,
         difference: difference.as_ref(),
+        archive_fault: archive_fault.as_deref(),
     };
     let text = match args.output {
         Format::Text => report.text(),
@@ -146,21 +150,26 @@ async fn connect_to(client: &Client, name: &str, http: &str) -> anyhow::Result<C
         "its address for clients is unknown; set http.advertise there"
     );
     let client = client.with_server(http)?;
-    let timeline = client.get_status().await?.into_inner().timeline;
+    let status = client.get_status().await?.into_inner();
+    let oldest_local = status.archive().map(|archive| archive.local_oldest);
+    let timeline = status.timeline;
     Ok(ComparedServer {
         name: name.to_owned(),
         http: http.to_owned(),
         timeline: timeline.id,
+        oldest_local,
         oldest: (timeline.oldest).context("its status has no /Timeline/Oldest")?,
         newest: (timeline.newest).context("its status has no /Timeline/Newest")?,
         client,
     })
 }
 
-/// Compares the frames that all servers retain. Returns their range and the first difference.
+/// Compares the frames that all servers retain. Returns their range and the first difference. After a missing or
+/// damaged object of the archive, sets `archive_fault` and compares only the frames on all disks.
 async fn compare(
     servers: &[ComparedServer],
     reads_lines: bool,
+    archive_fault: &mut Option<String>,
 ) -> anyhow::Result<((Index, Index), Option<Difference>)> {
     let newest = servers.iter().map(|server| server.newest).min();
     let to = newest.unwrap_or(Index::ZERO);
@@ -180,24 +189,34 @@ async fn compare(
                 return Ok(((from, to), difference));
             }
             // Retention removed the oldest frames during the comparison.
-            Err(error) if is_gone(&error) && restarts < RESTARTS_MAX => {
+            Err(error)
+                if refusal(&error, &ErrorCode::IndexGone).is_some() && restarts < RESTARTS_MAX =>
+            {
                 restarts += 1;
                 for server in servers {
                     let status = server.client.get_status().await?;
                     from = from.max(status.timeline.oldest.unwrap_or_default());
                 }
             }
-            Err(error) => return Err(error),
+            Err(error) => {
+                let fault = refusal(&error, &ErrorCode::ArchiveDamaged);
+                let local = servers.iter().filter_map(|it| it.oldest_local).max();
+                match (fault, local.filter(|&local| local > from)) {
+                    (Some(fault), Some(local)) => (*archive_fault, from) = (Some(fault), local),
+                    _ => return Err(error),
+                }
+            }
         }
     }
 }
 
-fn is_gone(error: &anyhow::Error) -> bool {
-    error.chain().any(|cause| {
-        matches!(
-            cause.downcast_ref::<ClientError>(),
-            Some(ClientError::Refused { code, .. }) if code == ErrorCode::IndexGone.as_str()
-        )
+/// The message of a server that has refused a request with this code.
+fn refusal(error: &anyhow::Error, wanted: &ErrorCode) -> Option<String> {
+    error.chain().find_map(|cause| match cause.downcast_ref() {
+        Some(ClientError::Refused { code, message, .. }) if code == wanted.as_str() => {
+            Some(message.clone())
+        }
+        _ => None,
     })
 }
 
@@ -383,6 +402,7 @@ struct Report<'a> {
     timelines_differ: bool,
     range: (Index, Index),
     difference: Option<&'a Difference>,
+    archive_fault: Option<&'a str>,
 }
 
 impl Report<'_> {
@@ -409,6 +429,13 @@ impl Report<'_> {
             let (name, reason) = (printable(&skipped.name), printable(&skipped.reason));
             let _ = writeln!(text, "skipped {name}: {reason}");
         }
+        if let Some(fault) = self.archive_fault {
+            let _ = writeln!(
+                text,
+                "fault: {}\nhint: only the frames on the disks were compared; `tidings archive verify` names all missing and damaged objects",
+                printable(fault)
+            );
+        }
         let (from, to) = self.range;
         match self.difference {
             Some(difference) => self.push_difference(difference, &mut text),
@@ -418,10 +445,12 @@ impl Report<'_> {
             None if self.servers.len() < 2 => {
                 text.push_str("nothing to compare: this needs at least two servers that respond\n");
             }
+            None if from > to && self.archive_fault.is_some() => {}
             None => {
                 let _ = writeln!(
                     text,
-                    "ok: {} servers have the same frames {} to {}",
+                    "{}{} servers have the same frames {} to {}",
+                    self.archive_fault.map_or("ok: ", |_| ""),
                     self.servers.len(),
                     format_number(from.get()),
                     format_number(to.get())
@@ -482,7 +511,8 @@ impl Report<'_> {
         let first = self.difference.map(|difference| difference.index.get());
         let all_same = first.is_none() && !self.timelines_differ && skipped.is_empty();
         let report = json!({
-            "Same": all_same,
+            "Same": all_same && self.archive_fault.is_none(),
+            "ArchiveFault": self.archive_fault,
             "From": from.get(),
             "To": to.get(),
             "FirstDifference": first,
@@ -506,6 +536,7 @@ mod tests {
             client: Client::new(ClientConfig::default()).unwrap(),
             timeline: Some("T".to_owned()),
             oldest: Index(1),
+            oldest_local: None,
             newest: Index(2000),
         }
     }
@@ -536,6 +567,7 @@ mod tests {
             timelines_differ: false,
             range: (Index(1), Index(2000)),
             difference: Some(&difference),
+            archive_fault: None,
         };
         let text = report.text();
         for line in [

@@ -9,6 +9,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Value, json};
 use tidings_store::{Fault, VerifyReport};
 
+use crate::agents::verify::archived_part::ArchivedPart;
 use crate::agents::verify::args::VerifyArgs;
 use crate::failure::UsageError;
 use crate::terminal::output::{self, Format, format_bytes, pluralize};
@@ -40,12 +41,26 @@ pub fn run(args: &VerifyArgs) -> anyhow::Result<ExitCode> {
         what: fault.what,
         help: "no events are lost; the agent builds the index again when it notices, or if you delete the file".to_owned(),
     }));
-    let text = match args.output {
-        Format::Text => render(&report),
-        Format::Json => format!("{}\n", to_json(&report)),
+    // The state of a damaged directory may be unreadable, and a rebuild replaces its catalog.
+    let archived = match report.faults.is_empty() {
+        true => ArchivedPart::check(data_dir, &args.config).with_context(failed)?,
+        false => None,
+    };
+    let is_ok = report.faults.is_empty() && archived.as_ref().is_none_or(ArchivedPart::is_ok);
+    let text = match (args.output, archived) {
+        (Format::Text, None) => render(&report),
+        (Format::Text, Some(archived)) => render(&report) + &archived.text(),
+        (Format::Json, archived) => {
+            let mut json = to_json(&report);
+            json["Ok"] = json!(is_ok);
+            if let Some(archived) = archived {
+                json["Archive"] = json!(archived);
+            }
+            format!("{json}\n")
+        }
     };
     output::print(&text).context("cannot write to standard output")?;
-    Ok(if report.faults.is_empty() {
+    Ok(if is_ok {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE

@@ -8,19 +8,23 @@
 
 use std::fmt::Write as _;
 use std::io::{self, IsTerminal as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::Context as _;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
-use tidings_client::{Client, DigestRequest, HistoryHead, HistoryLink, HistoryLinks};
+use tidings_api_types::ErrorCode;
+use tidings_archive::ArchiveConfig;
+use tidings_client::{Client, ClientError, DigestRequest, HistoryHead, HistoryLink, HistoryLinks};
 use tidings_event::{Index, Timestamp};
 use tidings_raft::{DirectoryLock, HistoryChain, LinesHasher, ReadOnlyTimeline, ReplicaConfig};
+use tidings_timeline::{ArchiveFailure, HistoryError};
 
 use crate::agents::verify::args::VerifyArgs;
 use crate::agents::verify::cluster::digests_with_retry;
 use crate::failure::UsageError;
+use crate::options::archive_location::configured_bucket;
 use crate::terminal::output::{self, Format, format_number};
 use crate::terminal::printable::printable;
 
@@ -69,7 +73,7 @@ pub async fn run(
 ) -> anyhow::Result<ExitCode> {
     let head = args.against.as_deref().map(read_head).transpose()?;
     let source = match &args.data_dir {
-        Some(data_dir) => Source::open(data_dir)?,
+        Some(data_dir) => Source::open(data_dir, &args.config)?,
         None => Source::Server(client()?),
     };
     let Some(head) = head else {
@@ -103,9 +107,10 @@ fn read_head(file: &Path) -> anyhow::Result<HistoryHead> {
 // === impl Source ===
 
 impl Source {
-    fn open(data_dir: &Path) -> anyhow::Result<Source> {
+    fn open(data_dir: &Path, config_paths: &[PathBuf]) -> anyhow::Result<Source> {
         // Nothing is written, so neither the ID nor the clock matters.
-        let config = ReplicaConfig::new(data_dir.to_owned(), 0, Timestamp::default);
+        let mut config = ReplicaConfig::new(data_dir.to_owned(), 0, Timestamp::default);
+        config.archive = configured_bucket(config_paths)?.map(ArchiveConfig::new);
         let (timeline, lock) = ReadOnlyTimeline::open(config)
             .with_context(|| format!("cannot read the history in {}", data_dir.display()))?;
         Ok(Source::Directory {
@@ -169,7 +174,14 @@ impl Source {
                     step: last.get() - first.get() + 1,
                     reads_lines: true,
                 };
-                let found = digests_with_retry(client, request).await?;
+                let found = match digests_with_retry(client, request).await {
+                    Err(ClientError::Refused { code, message, .. })
+                        if code == ErrorCode::ArchiveDamaged.as_str() =>
+                    {
+                        return Ok(Err(message));
+                    }
+                    found => found?,
+                };
                 if let Some(damaged) = found.damaged.into_iter().next() {
                     return Ok(Err(damaged.message));
                 }
@@ -183,6 +195,15 @@ impl Source {
                     match hasher.read(&*history, READ_BYTES) {
                         Ok(None) => {}
                         Ok(Some(digest)) => return Ok(Ok(digest)),
+                        // That proves nothing about the history.
+                        Err(
+                            error @ HistoryError::Archive {
+                                failure: ArchiveFailure::Unreachable,
+                                ..
+                            },
+                        ) => {
+                            return Err(error).context(ARCHIVE_NEEDED);
+                        }
                         Err(error) => return Ok(Err(error.to_string())),
                     }
                 }
@@ -190,6 +211,8 @@ impl Source {
         }
     }
 }
+
+const ARCHIVE_NEEDED: &str = "the check needs the archive, whose settings --config names";
 
 const NOT_SEALED: &str =
     "no segment of the history is sealed yet: seal one with `tidings verify --head --seal`";

@@ -1,6 +1,7 @@
 //! `tidings verify`: checks a data directory without an agent, compares all servers, or proves that the history was not
 //! changed.
 
+mod archived_part;
 mod args;
 pub mod cluster;
 pub mod directory;

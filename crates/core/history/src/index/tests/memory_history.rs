@@ -1,15 +1,22 @@
 //! A history in memory, with segments, that counts the frames that are read.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use bytes::Bytes;
 use parking_lot::Mutex;
-use tidings_event::{DigestFilter, Index, Timestamp};
-use tidings_timeline::{HistoryError, HistoryRead, HistoryReader, Segment};
+use tidings_event::{DigestFilter, FrameView, Index, Timestamp};
+use tidings_timeline::{
+    ArchiveFailure, ArchivedSegment, HistoryError, HistoryRead, HistoryReader, Segment,
+};
 
 #[derive(Default)]
 pub(super) struct MemoryHistory {
     frames: Mutex<Frames>,
     read_frames: AtomicUsize,
+    /// The size of each read of an archived index.
+    pub(super) index_reads: Mutex<Vec<u64>>,
+    pub(super) is_archive_away: AtomicBool,
 }
 
 #[derive(Default)]
@@ -19,6 +26,8 @@ struct Frames {
     removed: usize,
     /// The number of lines at the end of each retained sealed segment.
     seals: Vec<usize>,
+    /// The oldest segments, with their indexes.
+    archived: Vec<(ArchivedSegment, Bytes)>,
 }
 
 impl MemoryHistory {
@@ -41,6 +50,35 @@ impl MemoryHistory {
         let mut frames = self.frames.lock();
         for _ in 0..count {
             frames.removed = frames.seals.remove(0);
+        }
+    }
+
+    /// Moves the oldest local segment to the archive.
+    pub(super) fn archive(&self, index: Bytes) {
+        let segment = self.segments()[0];
+        let mut frames = self.frames.lock();
+        let lines = &frames.lines[segment.first.get() as usize - 1..segment.end.get() as usize - 1];
+        let events =
+            (lines.iter()).flat_map(|line| FrameView::parse(line).unwrap().events().to_vec());
+        let times: Vec<Timestamp> = events.map(|event| event.time()).collect();
+        let archived = ArchivedSegment {
+            frames: segment.first..segment.end,
+            event_times: *times.iter().min().unwrap()..=*times.iter().max().unwrap(),
+            search_index_bytes: index.len() as u64,
+            id: segment.first.get(),
+        };
+        frames.archived.push((archived, index));
+    }
+
+    fn check_reachable(&self, index: Index) -> Result<(), HistoryError> {
+        match self.is_archive_away.load(Ordering::Relaxed) && index < self.oldest_local() {
+            true => Err(HistoryError::Archive {
+                object: "memory".to_owned(),
+                index,
+                failure: ArchiveFailure::Unreachable,
+                cause: "it is away".to_owned(),
+            }),
+            false => Ok(()),
         }
     }
 
@@ -68,11 +106,44 @@ impl HistoryReader for MemoryHistory {
         Index(self.frames.lock().lines.len() as u64)
     }
 
+    fn oldest_local(&self) -> Index {
+        let end = self
+            .frames
+            .lock()
+            .archived
+            .last()
+            .map(|(it, _)| it.frames.end);
+        end.unwrap_or_default().max(self.oldest())
+    }
+
+    fn archived_segment(&self, frame: Index) -> Option<ArchivedSegment> {
+        let frames = self.frames.lock();
+        let mut segments = frames.archived.iter().map(|(segment, _)| segment);
+        segments.find(|it| it.frames.contains(&frame)).cloned()
+    }
+
+    fn read_search_index(
+        &self,
+        segment: &ArchivedSegment,
+        range: Range<u64>,
+    ) -> Result<Bytes, HistoryError> {
+        self.check_reachable(segment.frames.start)?;
+        self.index_reads.lock().push(range.end - range.start);
+        let frames = self.frames.lock();
+        let (_, index) = frames
+            .archived
+            .iter()
+            .find(|(it, _)| it == segment)
+            .unwrap();
+        Ok(index.slice(range.start as usize..range.end as usize))
+    }
+
     fn read(&self, from: Index, _: usize, _: &DigestFilter) -> Result<HistoryRead, HistoryError> {
         let oldest = self.oldest();
         if from < oldest {
             return Err(HistoryError::Gap { oldest });
         }
+        self.check_reachable(from)?;
         let line = self
             .frames
             .lock()
@@ -94,8 +165,9 @@ impl HistoryReader for MemoryHistory {
         want: &DigestFilter,
     ) -> Result<tidings_timeline::HistoryReadBackwards, HistoryError> {
         // Reads across the borders of parts.
+        let tier = Some(self.oldest_local()).filter(|it| *it < before);
         let first = Index(before.get().saturating_sub(3))
-            .max(self.oldest())
+            .max(tier.unwrap_or(self.oldest()))
             .min(before.previous());
         let lines = (first.get()..before.get())
             .map(|index| Ok(self.read(Index(index), bytes_max, want)?.bytes));
@@ -107,6 +179,7 @@ impl HistoryReader for MemoryHistory {
     }
 
     fn segments(&self) -> Vec<Segment> {
+        let oldest_local = self.oldest_local();
         let frames = self.frames.lock();
         let starts = [frames.removed].into_iter().chain(frames.seals.clone());
         let ends = frames.seals.iter().copied().chain([frames.lines.len()]);
@@ -125,6 +198,7 @@ impl HistoryReader for MemoryHistory {
             .zip(ends)
             .filter(|(start, end)| start < end)
             .map(segment)
+            .filter(|segment| segment.first >= oldest_local)
             .collect()
     }
 }

@@ -5,6 +5,7 @@ use std::{
 
 use bytes::Bytes;
 use openraft::{raft::SnapshotResponse, type_config::alias::SnapshotOf};
+use tidings_event::Index;
 use tidings_store::{IncomingFile, SnapshotOffer, StoreError, StoredState};
 use tokio::time::{self, Instant};
 
@@ -87,7 +88,9 @@ async fn attempt(
     })?;
     let connection = link.connection().await?;
     connection.require_version(VERSION_SNAPSHOTS)?;
-    let pinned = PinnedFiles::new(machine.history.lock().pin(frame));
+    // The other server reads archived segments from the archive.
+    let from = machine.tiers.catalog().end().unwrap_or(Index::FIRST);
+    let pinned = PinnedFiles::new(machine.history.lock().pin_from(from, frame));
     let offer = SnapshotOffer {
         state_bytes: state.bytes(),
         state_crc: state.crc(),

@@ -60,13 +60,15 @@ pub(crate) mod kind {
 
 /// Supported protocol versions.
 pub(crate) const VERSION_MIN: u8 = 1;
-pub(crate) const VERSION_MAX: u8 = 3;
+pub(crate) const VERSION_MAX: u8 = 4;
 /// The first version with snapshot transfers.
 pub(crate) const VERSION_SNAPSHOTS: u8 = 2;
 /// The first version with [`HelloExtension`] and with membership changes through any server.
 pub(crate) const VERSION_MEMBERS: u8 = 2;
 /// The first version whose servers can apply the command that makes Ids count per namespace.
 pub(crate) const VERSION_IDS_PER_NAMESPACE: u8 = 3;
+/// The first version whose servers keep the history that the archive does not have yet.
+pub(crate) const VERSION_ARCHIVE: u8 = 4;
 
 /// The largest body for a kind of message.
 pub(crate) fn bytes_max(kind: u8) -> usize {

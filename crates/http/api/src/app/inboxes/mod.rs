@@ -9,6 +9,7 @@
 pub(crate) mod relay;
 pub(crate) mod spool;
 pub(crate) mod store;
+pub(crate) mod unverified;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -31,6 +32,7 @@ use crate::error::ApiError;
 use relay::RelayInboxes;
 use spool::{DeliverySpool, Destination};
 use store::{INLINE_BYTES_MAX, Mapped, Store, lacks_leader};
+use unverified::UnverifiedBodies;
 
 /// Default of [`InboxesConfig::answer_within`]. Sentry gives up after a second, and an election can take longer.
 pub const INBOX_ANSWER_WITHIN: Duration = Duration::from_millis(400);
@@ -71,6 +73,7 @@ pub(crate) struct Inboxes {
     pub(crate) destination: Destination,
     pub(crate) last: Arc<LastDeliveries>,
     pub(crate) work: Arc<BlockingWork>,
+    pub(crate) unverified: UnverifiedBodies,
     spool: Option<DeliverySpool>,
 }
 
@@ -123,6 +126,7 @@ impl Inboxes {
             destination,
             last,
             work,
+            unverified: UnverifiedBodies::default(),
             spool,
         }
     }
@@ -142,6 +146,11 @@ impl Inboxes {
     /// The spool, once it is open.
     pub(crate) fn outbox(&self) -> Option<&Outbox> {
         self.spool.as_ref()?.outbox()
+    }
+
+    /// The section `InboxSpool` of `/v1/status`, once the spool is open.
+    pub(crate) fn status_section(&self) -> Option<serde_json::Value> {
+        self.spool.as_ref()?.status_section()
     }
 
     /// The names of the inboxes that this agent knows, sorted.
@@ -219,6 +228,7 @@ impl Inboxes {
         delivery: &Delivery,
     ) -> Result<DeliveryAccepted, ApiError> {
         let spool = self.spool.as_ref().ok_or_else(ApiError::stopping)?;
+        spool.check_room_for_refusals(inbox).await?;
         let encode = {
             let (inbox, delivery) = (Arc::clone(inbox), delivery.clone());
             move || serde_json::to_vec(&delivery.encode(&inbox.name, &inbox.id))

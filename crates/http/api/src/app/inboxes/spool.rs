@@ -2,19 +2,27 @@
 //!
 //! A line of the spool is a delivery, not its events: whether an alert is new depends on the state when it is stored.
 //! Storing a delivery twice has no further effect, so the spool's sequence numbers are not used.
+//!
+//! An acknowledged delivery that cannot be stored goes to a file. That file never stops the spool, which all inboxes
+//! share. Once it is full, the spool accepts no more deliveries of the inboxes that have filled it.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::path::PathBuf;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use serde_json::{Value, json};
 use tidings_api_types::ErrorCode;
 use tidings_api_types::inboxes::{DeliveryAccepted, RelayedResult};
 use tidings_error_chain::error_chain;
+use tidings_event::{fields_of, string_of};
+use tidings_inboxes::Verifier;
 use tidings_spool::{
-    Answer, AnswerStream, ConnectionClosed, Outbox, SequenceStart, ServerConnector,
-    ServerReachability, ServersUnavailable, SpoolConfig, SpoolError, SubmitError, TransactionSink,
+    Answer, AnswerStream, ConnectionClosed, Outbox, REJECTED_BYTES_MAX, REJECTED_FILE,
+    Reachability, SequenceStart, ServerConnector, ServerReachability, ServersUnavailable,
+    SpoolConfig, SpoolError, SubmitError, TransactionSink,
 };
 use tidings_timeline::Outcome;
 use tokio::sync::{OnceCell, mpsc};
@@ -40,6 +48,7 @@ pub(crate) enum Destination {
 pub(super) struct DeliverySpool {
     config: SpoolConfig,
     connector: Connector,
+    reachability: ServerReachability,
     outbox: OnceCell<Outbox>,
 }
 
@@ -50,6 +59,8 @@ type Waiting = Mutex<HashMap<String, Option<DeliveryAccepted>>>;
 struct Connector {
     destination: Destination,
     waiting: Arc<Waiting>,
+    /// The IDs of the inboxes of which the destination has refused a delivery, since this agent's start.
+    refused_inboxes: Arc<Mutex<HashSet<String>>>,
 }
 
 struct Lines(mpsc::Sender<Bytes>);
@@ -65,8 +76,14 @@ struct Answers {
 /// Removes a sender from [`Waiting`] when its request ends.
 struct Wait<'a>(&'a Waiting, &'a str);
 
-fn lock(waiting: &Waiting) -> MutexGuard<'_, HashMap<String, Option<DeliveryAccepted>>> {
-    waiting.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The ID of the inbox in a line of the spool.
+fn inbox_id_of(line: &[u8]) -> Option<String> {
+    let (_, id) = fields_of(str::from_utf8(line).ok()?).find(|(name, _)| name == "InboxId")?;
+    Some(string_of(id)?.into_owned())
 }
 
 impl Drop for Wait<'_> {
@@ -87,12 +104,15 @@ impl DeliverySpool {
             config: SpoolConfig {
                 bytes_max,
                 answer_within,
+                rejected_bytes_max: u64::MAX,
                 ..SpoolConfig::new(directory)
             },
             connector: Connector {
                 destination,
                 waiting: Arc::default(),
+                refused_inboxes: Arc::default(),
             },
+            reachability: ServerReachability::default(),
             outbox: OnceCell::new(),
         }
     }
@@ -106,14 +126,43 @@ impl DeliverySpool {
     pub(super) async fn open(&self) -> Result<&Outbox, SpoolError> {
         let start = || {
             let (config, connector) = (self.config.clone(), self.connector.clone());
-            Outbox::start(
-                config,
-                connector,
-                ServerReachability::default(),
-                Arc::default(),
-            )
+            Outbox::start(config, connector, self.reachability.clone(), Arc::default())
         };
         self.outbox.get_or_try_init(start).await
+    }
+
+    /// Describes the spool, if it is open.
+    pub(super) fn status_section(&self) -> Option<Value> {
+        let outbox = self.outbox()?;
+        let (status, counts) = (outbox.status(), outbox.counts());
+        let stall = match self.reachability.current() {
+            Reachability::Unreachable(reason) if status.transactions > 0 => Some(reason),
+            _ => None,
+        };
+        Some(json!({
+            "Deliveries": status.transactions,
+            "Bytes": status.bytes,
+            "BytesMax": status.bytes_max,
+            "Forwarded": counts.forwarded.load(Ordering::Relaxed),
+            "Refused": counts.rejected.load(Ordering::Relaxed),
+            "Problem": status.write_error.or(stall),
+        }))
+    }
+
+    /// # Errors
+    /// 503 if the file of refused deliveries is full, and this inbox has added to it.
+    pub(super) async fn check_room_for_refusals(&self, inbox: &Verifier) -> Result<(), ApiError> {
+        if !lock(&self.connector.refused_inboxes).contains(&inbox.id) {
+            return Ok(());
+        }
+        let file = tokio::fs::metadata(self.config.directory.join(REJECTED_FILE)).await;
+        if !file.is_ok_and(|file| file.len() >= REJECTED_BYTES_MAX) {
+            return Ok(());
+        }
+        let message = format!(
+            "this agent has too many refused deliveries of the inbox: check inboxes/spool/{REJECTED_FILE} in its data directory, then move it away"
+        );
+        Err(ApiError::unavailable(ErrorCode::SpoolFailed, message))
     }
 
     /// Returns the result of a delivery, or `None` if it is on this agent's disk only.
@@ -150,7 +199,7 @@ impl DeliverySpool {
 
 impl Connector {
     async fn store(&self, lines: &[Bytes]) -> Result<VecDeque<Answer>, ApiError> {
-        let results = match &self.destination {
+        let results: Vec<RelayedResult> = match &self.destination {
             Destination::Servers(relay) => relay.send(lines).await?,
             Destination::Store(store) => {
                 // A line that this version cannot read names no inbox, and is set aside.
@@ -160,6 +209,11 @@ impl Connector {
                 results.into_iter().map(relayed_result).collect()
             }
         };
+        let refused = lines
+            .iter()
+            .zip(&results)
+            .filter(|(_, it)| it.accepted.is_none());
+        lock(&self.refused_inboxes).extend(refused.filter_map(|(line, _)| inbox_id_of(line)));
         let mut waiting = lock(&self.waiting);
         let answer = |result: RelayedResult| match (result.accepted, result.error) {
             (Some(accepted), _) => {

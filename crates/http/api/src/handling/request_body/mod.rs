@@ -24,13 +24,6 @@ pub(crate) struct RequestBody {
     _buffered: BufferedBytes,
 }
 
-impl RequestBody {
-    /// The bytes, without a copy.
-    pub(crate) fn bytes(&self) -> Bytes {
-        self.bytes.clone()
-    }
-}
-
 impl Deref for RequestBody {
     type Target = [u8];
 
@@ -59,12 +52,43 @@ pub(crate) async fn read_json<T: DeserializeOwned>(
 /// `body_timeout`, 503 if all requests together buffer too much, 400 if the client disconnects.
 pub(crate) async fn read_body(
     app: &App,
-    mut body: Body,
+    body: Body,
     limit: usize,
 ) -> Result<RequestBody, ApiError> {
+    let mut buffered = BufferedBytes::new(&app.metrics);
+    let count = |received| count_buffered(app, &mut buffered, received);
+    let bytes = read_counted(app, body, limit, count).await?;
+    Ok(RequestBody {
+        bytes,
+        _buffered: buffered,
+    })
+}
+
+/// Sets a request's share of `buffered_bytes`.
+///
+/// # Errors
+/// 503 if all requests together would buffer too much.
+pub(crate) fn count_buffered(
+    app: &App,
+    buffered: &mut BufferedBytes,
+    bytes: usize,
+) -> Result<(), ApiError> {
+    if !buffered.try_set(bytes, app.config.publish.buffered_bytes) {
+        app.metrics.publish_overloaded.increment();
+        return Err(ApiError::bodies_overloaded());
+    }
+    Ok(())
+}
+
+/// Like [`read_body`], but the caller limits the memory: `count` gets the size of the body so far.
+pub(crate) async fn read_counted(
+    app: &App,
+    mut body: Body,
+    limit: usize,
+    mut count: impl FnMut(usize) -> Result<(), ApiError>,
+) -> Result<Bytes, ApiError> {
     let config = &app.config.publish;
     let deadline = Instant::now() + config.body_timeout;
-    let mut buffered = BufferedBytes::new(&app.metrics);
     if body.size_hint().lower() > limit as u64 {
         return Err(ApiError::body_too_large(limit));
     }
@@ -101,10 +125,7 @@ pub(crate) async fn read_body(
         if received > limit {
             return Err(ApiError::body_too_large(limit));
         }
-        if !buffered.try_set(received, config.buffered_bytes) {
-            app.metrics.publish_overloaded.increment();
-            return Err(ApiError::bodies_overloaded());
-        }
+        count(received)?;
         // Most bodies arrive in one piece, which needs no copy.
         if first.is_empty() && joined.is_empty() {
             first = data;
@@ -115,12 +136,9 @@ pub(crate) async fn read_body(
         }
         joined.extend_from_slice(&data);
     }
-    Ok(RequestBody {
-        bytes: if joined.is_empty() {
-            first
-        } else {
-            joined.freeze()
-        },
-        _buffered: buffered,
+    Ok(if joined.is_empty() {
+        first
+    } else {
+        joined.freeze()
     })
 }

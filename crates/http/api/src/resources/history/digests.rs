@@ -89,8 +89,8 @@ pub(crate) async fn digests(
 fn read_error(error: &HistoryError, wanted: Index) -> ApiError {
     match error {
         HistoryError::Gap { oldest } => ApiError::index_gone(wanted, *oldest),
-        // The index of a segment is damaged. The response lists damaged lines instead.
-        error => ApiError::internal(error.to_string()),
+        // An archived object or the index of a segment is unreadable. The response lists damaged local lines instead.
+        error => error.clone().into(),
     }
 }
 

@@ -18,6 +18,7 @@ pub(crate) mod explain;
 mod facets;
 mod page;
 mod parameters;
+mod question_reader;
 mod questions;
 mod rates;
 mod searched;

@@ -1,13 +1,13 @@
 //! Runs questions about the history on threads of their own, a limited number at a time.
 
+use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use tidings_error_chain::error_chain;
 use tidings_history::{Limit, Past};
-use tidings_timeline::HistoryError;
 use tokio::sync::oneshot;
 
+use super::question_reader::QuestionReader;
 use crate::app::ServerApp;
 use crate::error::ApiError;
 use crate::handling::freshness::check_has_history;
@@ -29,8 +29,15 @@ pub(crate) async fn ask<T: Send + 'static>(
 ) -> Result<T, ApiError> {
     check_has_history(app)?;
     let slot = app.question_slots.acquire(time_max).await?;
-    let past = Past::new(app.timeline.broker().history()).with_indexes(app.indexes.clone());
     let limit = Limit::new(time_max).on_own_thread();
+    let history = app.timeline.broker().history();
+    let history = QuestionReader::new(
+        history,
+        Arc::clone(&app.question_slots),
+        slot,
+        limit.clone(),
+    );
+    let past = Past::new(Arc::new(history)).with_indexes(app.indexes.clone());
     let _cancel = CancelOnDrop(limit.clone());
     let (send, answer) = oneshot::channel();
     // Not a thread of the runtime's pool, because a long question lowers the priority of its thread for good.
@@ -38,7 +45,8 @@ pub(crate) async fn ask<T: Send + 'static>(
         .name("question".into())
         .spawn(move || {
             let result = question(&past, &limit);
-            drop(slot);
+            // Frees the slot.
+            drop(past);
             // An error means that the client has left.
             let _ = send.send(result);
         });
@@ -47,10 +55,4 @@ pub(crate) async fn ask<T: Send + 'static>(
     })?;
     let failed = |_| ApiError::internal("the question failed: the server's log has the cause");
     answer.await.map_err(failed)?
-}
-
-impl From<HistoryError> for ApiError {
-    fn from(error: HistoryError) -> ApiError {
-        ApiError::internal(error_chain(&error))
-    }
 }

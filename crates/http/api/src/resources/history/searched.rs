@@ -54,6 +54,13 @@ pub(super) fn respond(app: &ServerApp, json: impl Into<bytes::Bytes>) -> Respons
     let mut response = json_text_response(json);
     set_no_store(response.headers_mut());
     set_timeline_header(response.headers_mut(), app.state().timeline);
+    let history = app.timeline.broker().history();
+    if history.oldest_local() > history.oldest() {
+        let index = history.oldest_local().get().into();
+        response
+            .headers_mut()
+            .insert("x-tidings-oldest-local", index);
+    }
     response
 }
 

@@ -19,9 +19,10 @@ use ulid::Ulid;
 use crate::app::App;
 use crate::app::inboxes::KnownInbox;
 use crate::app::inboxes::store::{no_inbox, now};
+use crate::app::inboxes::unverified::Upload;
 use crate::error::ApiError;
 use crate::handling::request_body::{
-    RequestBody, invalid_gzip, is_gzip, read_body, unsupported_encoding,
+    count_buffered, invalid_gzip, is_gzip, read_counted, unsupported_encoding,
 };
 use crate::metrics::BufferedBytes;
 use crate::protocol::peer_address::PeerAddress;
@@ -38,9 +39,8 @@ struct Reception<'a> {
     delivery: Delivery,
     /// Only an inbox that exists has a list of last deliveries.
     inbox: Option<KnownInbox>,
-    unread: Body,
-    /// The body as it was received. It counts as buffered until the response.
-    received: Option<RequestBody>,
+    /// `None` once `delivery` has the body.
+    unread: Option<Body>,
     /// Whether the request lacks the secret, even if the agent cannot confirm that it knows all secrets.
     refusal: Option<Refusal>,
 }
@@ -62,11 +62,10 @@ pub(crate) async fn receive(State(app): State<Arc<App>>, request: Request) -> Re
             body: Bytes::new(),
         },
         inbox: None,
-        unread,
-        received: None,
+        unread: Some(unread),
         refusal: None,
     };
-    match reception.accept().await {
+    match reception.accept(peer).await {
         Ok(accepted) => accepted_response(&accepted),
         Err(error) => Box::pin(reception.refuse(error, peer)).await,
     }
@@ -95,24 +94,28 @@ fn accepted_response(accepted: &DeliveryAccepted) -> Response {
 }
 
 impl Reception<'_> {
-    async fn accept(&mut self) -> Result<DeliveryAccepted, ApiError> {
+    async fn accept(&mut self, peer: Option<PeerAddress>) -> Result<DeliveryAccepted, ApiError> {
         let app = self.app;
         if !app.inboxes.is_enabled() {
             let message =
                 "this agent accepts no deliveries: use another one, or set inboxes.enabled";
             return Err(ApiError::new(ErrorCode::NoInbox, message));
         }
-        if !self.authenticate().await? {
-            // The inbox or its secret may be newer than what this agent knows.
-            Box::pin(app.inboxes.catch_up()).await?;
-            if !Box::pin(self.authenticate()).await? {
-                return Err(self.refusal.map_or_else(
-                    || no_inbox(self.name),
-                    |refusal| ApiError::new(ErrorCode::SenderUnauthorized, refusal.to_string()),
-                ));
-            }
+        let address = peer.map(PeerAddress::limited);
+        let upload = (app.inboxes.unverified).begin(address, app.config.publish.buffered_bytes);
+        tokio::select! {
+            biased;
+            admitted = self.admit(&upload) => admitted?,
+            () = upload.cancelled() => return Err(ApiError::overloaded(
+                "too many bodies wait for the check of their signatures: send this one again, and faster",
+            )),
         }
-        self.read().await?;
+        drop(upload);
+        // An authentic body counts as buffered until the response.
+        let mut received = BufferedBytes::new(&app.metrics);
+        count_buffered(app, &mut received, self.delivery.body.len())?;
+        self.read(|bytes| count_buffered(app, &mut received, bytes))
+            .await?;
         let _buffered = match is_gzip(&self.delivery.headers) {
             None => return Err(unsupported_encoding()),
             Some(true) => Some(Box::pin(self.decompress()).await?),
@@ -123,8 +126,24 @@ impl Reception<'_> {
         app.inboxes.accept(inbox, &self.delivery).await
     }
 
+    /// Fails unless the request is that of the inbox's sender.
+    async fn admit(&mut self, upload: &Upload<'_>) -> Result<(), ApiError> {
+        if self.authenticate(upload).await? {
+            return Ok(());
+        }
+        // The inbox or its secret may be newer than what this agent knows.
+        Box::pin(self.app.inboxes.catch_up()).await?;
+        if Box::pin(self.authenticate(upload)).await? {
+            return Ok(());
+        }
+        Err(self.refusal.map_or_else(
+            || no_inbox(self.name),
+            |refusal| ApiError::new(ErrorCode::SenderUnauthorized, refusal.to_string()),
+        ))
+    }
+
     /// Returns whether the inbox exists and the request is its sender's. Reads the body only for a signature.
-    async fn authenticate(&mut self) -> Result<bool, ApiError> {
+    async fn authenticate(&mut self, upload: &Upload<'_>) -> Result<bool, ApiError> {
         let found = self.app.inboxes.find(self.name).await;
         let verifier = found.as_ref().map(|it| Arc::clone(&it.verifier));
         let previous = std::mem::replace(&mut self.inbox, found);
@@ -140,7 +159,11 @@ impl Reception<'_> {
             Ok(true) => None,
             Err(refusal) => Some(refusal),
             Ok(false) => {
-                self.read().await?;
+                self.read(|bytes| {
+                    upload.set_bytes(bytes);
+                    Ok(())
+                })
+                .await?;
                 let (headers, body) = (
                     std::mem::take(&mut self.delivery.headers),
                     self.delivery.body.clone(),
@@ -156,16 +179,17 @@ impl Reception<'_> {
         Ok(self.refusal.is_none())
     }
 
-    async fn read(&mut self) -> Result<(), ApiError> {
-        if self.received.is_none() {
-            let body = std::mem::take(&mut self.unread);
-            let body = read_body(self.app, body, INBOX_BODY_BYTES_MAX).await;
-            let body = body.map_err(|error| match error.details.code {
+    /// Reads the body unless it was read. `count` gets its size so far.
+    async fn read(
+        &mut self,
+        count: impl FnMut(usize) -> Result<(), ApiError>,
+    ) -> Result<(), ApiError> {
+        if let Some(body) = self.unread.take() {
+            let body = read_counted(self.app, body, INBOX_BODY_BYTES_MAX, count).await;
+            self.delivery.body = body.map_err(|error| match error.details.code {
                 ErrorCode::TransactionTooLarge => too_large("has"),
                 _ => error,
             })?;
-            self.delivery.body = body.bytes();
-            self.received = Some(body);
         }
         Ok(())
     }
@@ -209,7 +233,7 @@ impl Reception<'_> {
                 });
             wants_basic = verifier.accepts_basic();
         }
-        // The body must not count as buffered during the delay.
+        // No limit covers the body during the delay.
         drop(self);
         // The first request of some clients only asks for the challenge.
         let is_challenged = wants_basic && refusal == Some(Refusal::Missing);

@@ -46,6 +46,8 @@ enum Phase {
     /// The same for Server-Sent Events, if the heartbeat has to say where the stream begins.
     BeginWithPosition,
     Events,
+    /// After the line with an error.
+    Failed,
     /// The next poll fails. Until then the HTTP library writes what it has buffered.
     Fail,
     End,
@@ -100,6 +102,14 @@ impl StreamBody {
         self.summary_rules = Some(rules);
     }
 
+    /// Fails with the next poll. An error now would discard what is not written yet, including the response's head.
+    /// While the body is pending, the HTTP library writes it.
+    fn fail<T>(&mut self, cx: &mut Context<'_>) -> Poll<T> {
+        self.phase = Phase::Fail;
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    }
+
     fn heartbeat(&self) -> Bytes {
         if self.with_progress {
             self.encoding.progress(self.source.considered())
@@ -147,6 +157,7 @@ impl Body for StreamBody {
                 let position = sse::position(this.source.considered());
                 return Poll::Ready(Some(Ok(Frame::data(position))));
             }
+            Phase::Failed => return this.fail(cx),
             Phase::Fail => {
                 this.phase = Phase::End;
                 return Poll::Ready(Some(Err(StreamBroken)));
@@ -180,6 +191,12 @@ impl Body for StreamBody {
                 return Poll::Ready(None);
             }
             Err(StreamEnd::Broken) => Err(StreamBroken),
+            Err(StreamEnd::Archive(error)) => {
+                this.phase = Phase::Failed;
+                // With the progress, a client that reconnects does not search the same frames again.
+                let lines = [this.heartbeat(), this.encoding.error(&error)].concat();
+                Ok(lines.into())
+            }
         };
         match bytes {
             // The format leaves out all these events. Other tasks get a turn before the next chunk.
@@ -188,13 +205,7 @@ impl Body for StreamBody {
                 Poll::Pending
             }
             Ok(bytes) => Poll::Ready(Some(Ok(Frame::data(bytes)))),
-            Err(StreamBroken) => {
-                // An error now would discard what is not written yet, including the response's head. While
-                // the body is pending, the HTTP library writes it.
-                this.phase = Phase::Fail;
-                cx.waker().wake_by_ref();
-                Poll::Pending
-            }
+            Err(StreamBroken) => this.fail(cx),
         }
     }
 

@@ -3,6 +3,7 @@ use tidings_event::{EventView, FrameError, FrameView, HEARTBEAT, Index, Rules, t
 
 use super::request::{Format, Transport};
 use super::sse;
+use crate::error::ApiError;
 use crate::protocol::frame_lines::split_lines;
 use crate::resources::gluster::event::gluster_message;
 
@@ -45,6 +46,19 @@ impl Encoding {
             Encoding::CloudEvents | Encoding::Gluster { .. } => "application/x-ndjson",
             Encoding::Sse | Encoding::SseCloudEvents | Encoding::SseGluster => "text/event-stream",
         }
+    }
+
+    /// The last line of a stream that fails. Clients that do not know it take it for a heartbeat.
+    pub(crate) fn error(self, error: &ApiError) -> Bytes {
+        let json = error.to_json();
+        Bytes::from(match self {
+            Encoding::Lines | Encoding::CloudEvents | Encoding::Gluster { .. } => {
+                format!("{json}\n")
+            }
+            Encoding::Sse | Encoding::SseCloudEvents | Encoding::SseGluster => {
+                format!("event: error\ndata: {json}\n\n")
+            }
+        })
     }
 
     /// Encodes entries of a snapshot. Server-Sent Events have no ID here, so that a browser that loses the

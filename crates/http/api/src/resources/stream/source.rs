@@ -3,7 +3,9 @@ use std::task::{Context, Poll, ready};
 
 use bytes::BytesMut;
 use tidings_event::Index;
-use tidings_timeline::{FrameChunk, StateView, Subscription, SubscriptionError, Turn};
+use tidings_timeline::{
+    FrameChunk, HistoryError, StateView, Subscription, SubscriptionError, Turn,
+};
 use tracing::{error, info};
 
 use super::snapshot::Snapshot;
@@ -18,7 +20,7 @@ use crate::error::ApiError;
 const JOIN_BYTES_MAX: usize = 16 << 10;
 
 /// Why a stream ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(crate) enum StreamEnd {
     /// The agent is stopping. The client can reconnect.
     Closed,
@@ -26,6 +28,8 @@ pub(crate) enum StreamEnd {
     Gone,
     /// The history is unreadable. The client must not mistake this for a clean end.
     Broken,
+    /// The same for an object of the archive. The client gets this error as the last message.
+    Archive(ApiError),
 }
 
 /// The frames of one subscriber.
@@ -210,6 +214,9 @@ impl Origin {
                 Ok(chunk)
             }
             Err(FollowEnd::Closed) => Err(StreamEnd::Closed),
+            Err(FollowEnd::Archive { code, message }) => {
+                Err(StreamEnd::Archive(ApiError::new(code, message)))
+            }
             Err(FollowEnd::Gone) => {
                 app.metrics.stream_gaps.increment();
                 Err(StreamEnd::Gone)
@@ -295,8 +302,8 @@ impl TimelineSource {
         if let Some(chunk) = self.next_chunk.take() {
             return Poll::Ready(Ok(chunk));
         }
-        if let Some(end) = self.ended {
-            return Poll::Ready(Err(end));
+        if let Some(end) = &self.ended {
+            return Poll::Ready(Err(end.clone()));
         }
         loop {
             match ready!(self.subscription.poll_next(cx)) {
@@ -313,6 +320,10 @@ impl TimelineSource {
                         return Poll::Ready(Err(StreamEnd::Gone));
                     }
                     self.subscription.seek(oldest);
+                }
+                // The reader of the archive has counted and logged it.
+                Err(SubscriptionError::History(error @ HistoryError::Archive { .. })) => {
+                    return Poll::Ready(Err(StreamEnd::Archive(error.into())));
                 }
                 Err(SubscriptionError::History(source)) => {
                     self.app.metrics.stream_damaged.increment();

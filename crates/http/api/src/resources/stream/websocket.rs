@@ -327,6 +327,15 @@ impl WebSocketStream {
             ),
             End::Stream(StreamEnd::Gone) => (CLOSE_GONE, "the next frames are no longer retained"),
             End::Stream(StreamEnd::Broken) => (close_code::ERROR, "the history is unreadable"),
+            End::Stream(StreamEnd::Archive(error)) => {
+                // The reason of a Close has no room for the name of an object.
+                let message = Message::text(error.to_json().to_string());
+                let _ = timeout(wait, self.socket.send(message)).await;
+                (
+                    close_code::ERROR,
+                    "the archive is unreadable: see the last message",
+                )
+            }
             End::ClientError { code, reason } => (code, reason),
         };
         let frame = CloseFrame {

@@ -1,0 +1,38 @@
+//! Keeps what a lost cluster needs outside of it.
+//!
+//! ```text
+//! TIMELINE/events/, manifests/   the history; `tidings-raft` uploads it
+//! TIMELINE/snapshots/            the state, regularly                     SnapshotTask
+//! TIMELINE/timeline.json         which earlier timelines it continues     TimelineManifest
+//! ```
+//!
+//! [`RestorePlan`] creates the data directory of a new cluster from these objects, and [`check_timeline`] verifies
+//! them. Snapshots are [encrypted](Encryption) or [without secrets](commands_without_secrets), in the archive as in
+//! the files of `tidings snapshot save`.
+
+mod check;
+mod chunk_reader;
+mod encryption;
+mod error;
+mod expected;
+mod inventory;
+mod listing;
+mod restore;
+mod secrets;
+mod snapshot_name;
+mod snapshot_object;
+mod snapshot_task;
+mod survey;
+mod timeline_manifest;
+
+pub use check::{ArchiveCheck, CheckDepth, check_catalog, check_timeline};
+pub use encryption::{Encryption, KeyError, SnapshotReader, SnapshotSecret};
+pub use error::BackupError;
+pub use listing::{TimelineSummary, only_timeline, summarize, timelines};
+pub use restore::{RestorePlan, SnapshotChoice};
+pub use secrets::commands_without_secrets;
+pub use snapshot_name::SnapshotName;
+pub use snapshot_object::open_snapshot;
+pub use snapshot_task::{SnapshotConfig, SnapshotFailure, SnapshotTask};
+pub use survey::{FrameRange, ObjectFault};
+pub use timeline_manifest::{Inherited, TimelineManifest};

@@ -1,0 +1,203 @@
+//! Stores the state in the archive regularly, while this server is the leader.
+//!
+//! ```text
+//! capture the state at frame S ─▶ seal ─▶ wait until the catalog has S ─▶ upload, read back ─▶ record ─▶ delete old ones
+//! ```
+//!
+//! **Invariant:** a snapshot is uploaded only after all frames that its state includes.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tidings_archive::{Bucket, Catalog};
+use tidings_error_chain::error_chain;
+use tidings_pacing::Backoff;
+use tidings_raft::Replica;
+use tidings_rare_warning::warn_rarely;
+use tidings_timeline::{CommandGroup, RecordChange, StateView, TimelineId};
+use tokio::time::{Instant, sleep};
+
+use crate::encryption::SnapshotSecret;
+use crate::error::{BackupError, blocking};
+use crate::snapshot_name::{NEWEST_RECORD, SnapshotName};
+use crate::snapshot_object;
+use crate::timeline_manifest::TimelineManifest;
+
+/// How often the task looks for work.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// The longest delay after repeated failures.
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
+/// How often the manifest of the timeline is written again. It changes when retention removes inherited frames.
+const MANIFEST_INTERVAL: Duration = Duration::from_secs(3600);
+
+/// How snapshots are stored in the archive.
+#[derive(Clone, Debug)]
+pub struct SnapshotConfig {
+    /// The archive.
+    pub bucket: Arc<dyn Bucket>,
+    /// Time between two snapshots. `None`: there are none.
+    pub interval: Option<Duration>,
+    /// How many of the newest snapshots stay.
+    pub kept: usize,
+    /// The key that encrypts them; it is read for each snapshot. `None`: their secrets are left out.
+    pub key_file: Option<PathBuf>,
+}
+
+/// Why the last attempt of a [`SnapshotTask`] has failed, if it has. Clones share the value.
+#[derive(Clone, Debug, Default)]
+pub struct SnapshotFailure(Arc<Mutex<Option<String>>>);
+
+impl SnapshotFailure {
+    /// The error with its causes.
+    #[must_use]
+    pub fn get(&self) -> Option<String> {
+        self.0.lock().clone()
+    }
+}
+
+/// Writes the snapshots and the manifest of a timeline.
+pub struct SnapshotTask {
+    replica: Replica,
+    config: SnapshotConfig,
+    /// A snapshot that waits for its frames, or for another attempt.
+    pending: Option<(SnapshotName, Bytes)>,
+    /// When this server has written the manifest, as the current leader.
+    manifest_written: Option<Instant>,
+}
+
+impl SnapshotTask {
+    /// A task that does nothing until it [runs](SnapshotTask::run).
+    #[must_use]
+    pub fn new(replica: Replica, config: SnapshotConfig) -> SnapshotTask {
+        SnapshotTask {
+            replica,
+            config,
+            pending: None,
+            manifest_written: None,
+        }
+    }
+
+    /// Works until the future is dropped, and keeps `failure` up to date.
+    pub async fn run(mut self, failure: SnapshotFailure) {
+        let mut backoff = Backoff::new(CHECK_INTERVAL, RETRY_DELAY_MAX);
+        loop {
+            let error = self.step().await.err().map(|error| error_chain(&error));
+            match &error {
+                Some(error) => warn_rarely!((), %error, "cannot store a snapshot in the archive"),
+                None => backoff.reset(),
+            }
+            *failure.0.lock() = error;
+            sleep(backoff.next_delay()).await;
+        }
+    }
+
+    async fn step(&mut self) -> Result<(), BackupError> {
+        let state = self.replica.state();
+        let is_active = self.replica.is_leader() && Catalog::is_attached(&state);
+        let Some(timeline) = state.timeline.filter(|_| is_active) else {
+            (self.pending, self.manifest_written) = (None, None);
+            return Ok(());
+        };
+        if (self.manifest_written).is_none_or(|at| at.elapsed() >= MANIFEST_INTERVAL) {
+            let catalog = Catalog::of(&state);
+            blocking(&self.config.bucket, move |bucket| {
+                TimelineManifest::new(timeline, catalog.segments()).write(bucket)
+            })
+            .await?;
+            self.manifest_written = Some(Instant::now());
+        }
+        if self.pending.is_none() && self.is_due(&state) {
+            self.pending = Some(self.capture(timeline).await?);
+        }
+        let Some((name, bytes)) = self.pending.clone() else {
+            return Ok(());
+        };
+        if Catalog::of(&self.replica.state()).next_frame() <= name.frame {
+            return self.seal_segment_of(name).await;
+        }
+        self.store(name, bytes).await?;
+        self.pending = None;
+        Ok(())
+    }
+
+    fn is_due(&self, state: &StateView) -> bool {
+        let Some(interval) = self.config.interval else {
+            return false;
+        };
+        // A time in the future, from a leader with a wrong clock, delays the snapshot by two intervals at most.
+        let now = self.replica.now().as_unix_micros();
+        SnapshotName::newest(state).is_none_or(|newest| {
+            Duration::from_micros(now.abs_diff(newest.time.as_unix_micros())) >= interval
+        })
+    }
+
+    async fn capture(&self, timeline: TimelineId) -> Result<(SnapshotName, Bytes), BackupError> {
+        let key_file = self.config.key_file.clone();
+        let read = move || key_file.as_deref().map(SnapshotSecret::read).transpose();
+        let secret = tokio::task::spawn_blocking(read).await??;
+        let (info, bytes) = snapshot_object::encode(&self.replica, secret).await?;
+        let name = SnapshotName {
+            timeline,
+            frame: info.newest,
+            time: info.made,
+        };
+        Ok((name, bytes))
+    }
+
+    /// Seals the segment with the snapshot's last frame, unless it is sealed.
+    async fn seal_segment_of(&self, name: SnapshotName) -> Result<(), BackupError> {
+        let segments = self.replica.broker().history().segments();
+        if (segments.last()).is_some_and(|it| !it.is_sealed && it.first <= name.frame) {
+            let mut group = CommandGroup::new();
+            group.seal_segment();
+            self.replica.propose(group).await?;
+        }
+        Ok(())
+    }
+
+    async fn store(&self, name: SnapshotName, bytes: Bytes) -> Result<(), BackupError> {
+        let (kept, size) = (self.config.kept, bytes.len());
+        blocking(&self.config.bucket, move |bucket| {
+            upload(bucket, name, bytes)?;
+            delete_older(bucket, name, kept)
+        })
+        .await?;
+        let mut group = CommandGroup::new();
+        let change = RecordChange {
+            name: NEWEST_RECORD,
+            cas: None,
+        };
+        let added = group.change_record(change, Some(name.object_name().as_bytes()));
+        debug_assert!(added.is_ok(), "name and value are short");
+        self.replica.propose(group).await?;
+        let frame = name.frame.get();
+        tracing::info!(frame, bytes = size, "snapshot stored in the archive");
+        Ok(())
+    }
+}
+
+fn upload(bucket: &dyn Bucket, name: SnapshotName, bytes: Bytes) -> Result<(), BackupError> {
+    let name = name.object_name();
+    bucket.put(&name, bytes.clone())?;
+    if bucket.get(&name)? == bytes {
+        return Ok(());
+    }
+    // A restore would choose it.
+    bucket.delete(&name)?;
+    let object = bucket.address_of(&name);
+    Err(BackupError::NotStored { object })
+}
+
+/// Deletes the snapshots before `newest`, except for `kept - 1`.
+fn delete_older(bucket: &dyn Bucket, newest: SnapshotName, kept: usize) -> Result<(), BackupError> {
+    let mut older = SnapshotName::list(bucket, newest.timeline)?;
+    // Compares names, which have no microseconds.
+    older.retain(|name| name.file_name() < newest.file_name());
+    for name in &older[..(older.len() + 1).saturating_sub(kept.max(1))] {
+        bucket.delete(&name.object_name())?;
+    }
+    Ok(())
+}

@@ -1,0 +1,206 @@
+//! The replica as the archive's tasks use it.
+
+use std::{
+    path::PathBuf,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use openraft::{Raft, ReadPolicy};
+use tidings_archive::{ArchiveConfig, ArchivedSegment, Bucket, BucketError, Catalog, names};
+use tidings_store::DataDir;
+use tidings_timeline::{CommandGroup, Outcome, Rejection, TimelineId};
+
+use super::{
+    error::ArchiveError,
+    progress::{ArchiveProgress, Schedule, Step, Task},
+};
+use crate::{
+    config::Clock,
+    engine::type_config::TypeConfig,
+    peers::LocalServer,
+    proposing::queue::Queue,
+    storage::machine::{Machine, MachineShared},
+};
+
+/// A bucket is the timeline's archive if it has one of this many newest objects. One lost object stops no upload.
+const PROBED_OBJECTS_MAX: usize = 4;
+/// How often a server without a bucket looks whether the timeline has an archive.
+const NO_BUCKET_INTERVAL: Duration = Duration::from_secs(1);
+
+/// What all tasks of the archive need.
+pub(crate) struct ArchiveContext {
+    pub raft: Raft<TypeConfig, Machine>,
+    pub machine: Arc<MachineShared>,
+    pub queue: Arc<Queue>,
+    pub clock: Clock,
+    /// `None` without peers.
+    pub local: Option<Arc<LocalServer>>,
+    pub config: Option<ArchiveConfig>,
+    /// See [`ReplicaConfig::detach_archive`](crate::ReplicaConfig::detach_archive).
+    pub detach: Option<String>,
+    pub allow_downgrade: bool,
+    pub progress: Arc<ArchiveProgress>,
+    pub data_dir: PathBuf,
+    /// Whether the data directory is known to have the format that earlier versions reject.
+    pub is_format_marked: AtomicBool,
+}
+
+impl ArchiveContext {
+    pub(super) fn schedule(&self, task: Task, config: &ArchiveConfig) -> Schedule<'_> {
+        self.progress
+            .schedule(task, config.check_interval, config.retry_delay_max)
+    }
+
+    pub(super) fn catalog(&self) -> Catalog {
+        self.machine.tiers.catalog()
+    }
+
+    /// The timeline's ID, if it exists and this server is its leader.
+    pub(super) fn led_timeline(&self) -> Option<TimelineId> {
+        let timeline = self.machine.view.load().timeline;
+        timeline.filter(|_| self.raft.is_leader())
+    }
+
+    /// The catalog with all changes of earlier leaders, once a majority has confirmed this one.
+    pub(super) async fn confirmed_catalog(&self) -> Result<Catalog, ArchiveError> {
+        let confirmed = self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await;
+        confirmed.map_err(|_| ArchiveError::Interrupted)?;
+        Ok(self.catalog())
+    }
+
+    /// Records and applies commands, also while the disk is full.
+    pub(super) async fn propose(&self, group: CommandGroup) -> Result<(), ArchiveError> {
+        let outcomes = self.queue.propose(group).await?;
+        let rejection = outcomes.into_iter().find_map(|outcome| match outcome {
+            Outcome::Rejected(rejection) => Some(rejection),
+            _ => None,
+        });
+        match rejection {
+            None => Ok(()),
+            Some(rejection) if matches!(*rejection, Rejection::CasMismatch { .. }) => {
+                Err(ArchiveError::Interrupted)
+            }
+            Some(rejection) => Err(ArchiveError::Rejected(rejection)),
+        }
+    }
+
+    /// Whether the disk is close to the point at which publishers are rejected.
+    pub(super) fn is_disk_short(&self) -> bool {
+        let space = &self.machine.space;
+        space.free() < space.reserve().saturating_mul(2)
+    }
+
+    /// Gives the data directory the format that earlier versions reject, once the timeline has an archive. Their
+    /// retention would remove frames that are not archived yet.
+    pub(super) async fn require_current_version(&self) -> Result<(), ArchiveError> {
+        if !self.is_format_marked.load(Ordering::Relaxed) && self.catalog().location().is_some() {
+            let data_dir = self.data_dir.clone();
+            blocking(move || DataDir::allow_compressed_history(&data_dir)).await??;
+            self.is_format_marked.store(true, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
+    /// The only task of a server without a bucket.
+    pub(super) async fn run_without_bucket(&self) {
+        let interval = NO_BUCKET_INTERVAL;
+        let mut schedule = self.progress.schedule(Task::Upload, interval, interval);
+        loop {
+            schedule.wait_after(self.detach_or_warn().await).await;
+        }
+    }
+
+    async fn detach_or_warn(&self) -> Result<Step, ArchiveError> {
+        let Some(location) = self.catalog().location().map(str::to_owned) else {
+            return Ok(Step::Idle);
+        };
+        self.require_current_version().await?;
+        let Some(given) = self.detach.clone() else {
+            return Err(ArchiveError::NoBucket { location });
+        };
+        if given.trim_end_matches('/') != location.trim_end_matches('/') {
+            return Err(ArchiveError::DetachMismatch { given, location });
+        }
+        if !self.raft.is_leader() {
+            return Ok(Step::Idle);
+        }
+        let catalog = self.confirmed_catalog().await?;
+        if catalog.location() == Some(location.as_str()) {
+            self.propose(catalog.detach()?).await?;
+            let oldest = catalog.next_frame();
+            tracing::warn!(location, %oldest, "archive detached: its objects stay, and the timeline begins after them");
+        }
+        Ok(Step::Idle)
+    }
+}
+
+/// Runs `work` on a thread that may block.
+pub(super) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, ArchiveError> {
+    let done = tidings_platform::spawn_blocking(work).await;
+    done.map_err(|error| match error.is_cancelled() {
+        true => ArchiveError::Interrupted,
+        false => ArchiveError::Panic(error),
+    })
+}
+
+/// Runs requests to the bucket on a thread that may block.
+pub(super) async fn request<T: Send + 'static>(
+    config: &ArchiveConfig,
+    requests: impl FnOnce(&dyn Bucket) -> Result<T, BucketError> + Send + 'static,
+) -> Result<T, ArchiveError> {
+    let bucket = config.bucket.clone();
+    Ok(blocking(move || requests(&*bucket)).await??)
+}
+
+/// False for the entry with which a restore has marked frames that the bucket lacked.
+fn was_uploaded(segment: &ArchivedSegment) -> bool {
+    segment.object_bytes > 0
+}
+
+/// Whether the bucket has the object of a segment, up to its last byte.
+pub(super) async fn has_object(
+    config: &ArchiveConfig,
+    segment: &ArchivedSegment,
+) -> Result<bool, ArchiveError> {
+    if !was_uploaded(segment) {
+        return Ok(false);
+    }
+    let (name, end) = (segment.object_name(), segment.object_bytes);
+    request(config, move |bucket| {
+        match bucket.get_range(&name, end - 1..end) {
+            Err(error) if error.is_lost_object() => Ok(false),
+            read => read.map(|_| true),
+        }
+    })
+    .await
+}
+
+/// Checks that the bucket answers, and that it is the one that the catalog describes. Its address proves neither:
+/// servers can reach one storage under different addresses, and different directories under one path.
+pub(super) async fn check_bucket(
+    config: &ArchiveConfig,
+    catalog: &Catalog,
+    timeline: TimelineId,
+) -> Result<(), ArchiveError> {
+    let newest = catalog.newest_segments().filter(was_uploaded);
+    let newest: Vec<_> = newest.take(PROBED_OBJECTS_MAX).collect();
+    for segment in &newest {
+        if has_object(config, segment).await? {
+            return Ok(());
+        }
+    }
+    if let Some(segment) = newest.first() {
+        return Err(ArchiveError::OtherBucket {
+            object: config.bucket.address_of(&segment.object_name()),
+            location: catalog.location().unwrap_or_default().to_owned(),
+        });
+    }
+    let folder = names::events_folder(timeline);
+    request(config, move |bucket| bucket.list_folders(&folder).map(drop)).await
+}

@@ -1,0 +1,170 @@
+//! Each server's task that removes archived segments from its disk.
+
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use tidings_archive::{ArchiveConfig, ArchivedSegment, BucketErrorKind, Catalog};
+use tidings_event::Index;
+use tidings_store::SegmentInfo;
+use tidings_timeline::TimelineId;
+use tokio::time::Instant;
+
+use super::{
+    context::{ArchiveContext, blocking, check_bucket, has_object},
+    error::ArchiveError,
+    object::{Pace, SegmentObject, upload_manifest},
+    progress::{Step, Task},
+};
+use crate::replica::retention::{self, RetentionLimits};
+
+/// A backlog that does not move for this long is a problem on every server. Longer than the wait for a search index.
+const STALL_AFTER: Duration = Duration::from_secs(600);
+
+pub(super) struct Evictor<'a> {
+    context: &'a ArchiveContext,
+    config: &'a ArchiveConfig,
+    /// When the bucket was last found to be the archive. `None` after a failure.
+    checked: Option<Instant>,
+    /// The first frame of the backlog, and since when it has been that.
+    waiting: Option<(Index, Instant)>,
+    /// Dropped with the task, after which no file may be removed.
+    is_running: Arc<()>,
+}
+
+impl<'a> Evictor<'a> {
+    pub fn new(context: &'a ArchiveContext, config: &'a ArchiveConfig) -> Evictor<'a> {
+        Evictor {
+            context,
+            config,
+            checked: None,
+            waiting: None,
+            is_running: Arc::default(),
+        }
+    }
+
+    /// Never returns.
+    pub async fn run(mut self) {
+        let mut schedule = self.context.schedule(Task::Evict, self.config);
+        loop {
+            let result = self.step().await;
+            if result.is_err() {
+                self.checked = None;
+            }
+            schedule.wait_after(result).await;
+        }
+    }
+
+    async fn step(&mut self) -> Result<Step, ArchiveError> {
+        let archive = Arc::clone(&self.context.machine.tiers.archive);
+        if archive.stats().cache_bytes > 0 {
+            // An error means that the runtime is stopping.
+            let _ = tidings_platform::spawn_blocking(move || archive.release_disk_space()).await;
+        }
+        self.context.require_current_version().await?;
+        let Some(timeline) = self.context.machine.view.load().timeline else {
+            return Ok(Step::Idle);
+        };
+        let catalog = self.context.catalog();
+        let local = self.context.machine.history.lock().segments();
+        let oldest = local.first().filter(|oldest| oldest.sealed);
+        let archived = oldest.and_then(|oldest| catalog.find(oldest.last));
+        if let Some(archived) = archived.filter(|_| self.exceeds_limits(&local)) {
+            match self.ensure_object(&catalog, timeline, archived).await {
+                // The catalog proves that the object was checked. Publishing matters more than a second proof.
+                Err(ArchiveError::Bucket(error))
+                    if error.kind == BucketErrorKind::Unavailable
+                        && self.context.is_disk_short() =>
+                {
+                    for segment in catalog.segments_from(archived.first) {
+                        self.remove_before(segment.end).await?;
+                        if !self.context.is_disk_short() {
+                            break;
+                        }
+                    }
+                    return Err(error.into());
+                }
+                ensured => ensured?,
+            }
+            return self.remove_before(archived.end).await;
+        }
+        let interval = self.config.retry_delay_max;
+        if self.checked.is_none_or(|at| at.elapsed() >= interval) {
+            check_bucket(self.config, &catalog, timeline).await?;
+            self.checked = Some(Instant::now());
+        }
+        self.check_progress(&catalog, &local)
+    }
+
+    /// Whether the oldest of the `local` segments should leave the disk.
+    fn exceeds_limits(&self, local: &[SegmentInfo]) -> bool {
+        let context = self.context;
+        let limits = RetentionLimits::from(&context.machine.view.load().settings.retention);
+        let segments: Vec<_> = local.iter().map(retention::Segment::from).collect();
+        let plan = retention::plan_trim(&segments, limits, (context.clock)(), false);
+        let bytes: u64 = local.iter().map(|segment| segment.disk_bytes).sum();
+        let is_large = self.config.local_bytes_max.is_some_and(|max| bytes > max);
+        plan.oldest.is_some() || is_large || context.is_disk_short()
+    }
+
+    /// Makes sure that this server's bucket has the object of a local segment. Uploads a lost object again if this
+    /// server produces the same bytes, as it usually does.
+    async fn ensure_object(
+        &self,
+        catalog: &Catalog,
+        timeline: TimelineId,
+        archived: ArchivedSegment,
+    ) -> Result<(), ArchiveError> {
+        let (context, config) = (self.context, self.config);
+        if has_object(config, &archived).await? {
+            return Ok(());
+        }
+        if context.catalog().find(archived.first).is_none() {
+            // The archive's retention has just removed it.
+            return Err(ArchiveError::Interrupted);
+        }
+        check_bucket(config, catalog, timeline).await?;
+        let object = config.bucket.address_of(&archived.object_name());
+        for pace in [Pace::Half, Pace::Full] {
+            let copy = SegmentObject::encode(context, timeline, archived.segment(), pace).await;
+            if let Some(copy) = copy.ok().filter(|copy| copy.segment == archived) {
+                copy.upload(config).await?;
+                tracing::warn!(object, "an archived object was lost: uploaded it again");
+                return upload_manifest(config, archived).await;
+            }
+        }
+        Err(ArchiveError::LostObject { object })
+    }
+
+    async fn remove_before(&self, frame: Index) -> Result<Step, ArchiveError> {
+        let machine = self.context.machine.clone();
+        let task = Arc::downgrade(&self.is_running);
+        let is_running = move || task.strong_count() > 0;
+        let removed = blocking(move || machine.evict_before(frame, is_running)).await??;
+        let evicted = &self.context.progress.evicted_segments;
+        evicted.fetch_add(removed as u64, Ordering::Relaxed);
+        Ok(match removed {
+            0 => Step::Idle,
+            _ => Step::Worked,
+        })
+    }
+
+    /// Fails if sealed segments wait and the leader archives none, for example because it has no bucket.
+    fn check_progress(
+        &mut self,
+        catalog: &Catalog,
+        local: &[SegmentInfo],
+    ) -> Result<Step, ArchiveError> {
+        let next = catalog.next_frame();
+        let has_backlog = local.iter().any(|it| it.sealed && it.last >= next);
+        let unchanged = self.waiting.filter(|(frame, _)| *frame == next);
+        self.waiting = has_backlog.then(|| unchanged.unwrap_or((next, Instant::now())));
+        match self.waiting {
+            Some((_, since)) if since.elapsed() >= STALL_AFTER => {
+                Err(ArchiveError::Stalled { after: STALL_AFTER })
+            }
+            _ => Ok(Step::Idle),
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! Moves sealed segments to the archive, and removes them from the disk and later from the archive.
+//!
+//! ```text
+//!            leader                                                   each server       leader
+//! sealed ──▶ compress ─▶ PUT ─▶ read back ─▶ manifest ─▶ catalog ───▶ remove the  ────▶ move the oldest frame,
+//!            `uploader`                                               local files       delete, forget
+//!                                                                     `evictor`         `cleaner`
+//! ```
+//!
+//! Every step can be repeated, and each task derives its next step from the replicated state. So a crash or a new
+//! leader needs no recovery. The tasks are independent: a bucket that rejects deletions does not delay uploads.
+
+mod cleaner;
+mod context;
+mod error;
+mod evictor;
+mod object;
+mod progress;
+mod sealer;
+mod uploader;
+
+pub(crate) use self::context::ArchiveContext;
+pub(crate) use self::progress::ArchiveProgress;
+use self::{cleaner::Cleaner, evictor::Evictor, uploader::Uploader};
+
+/// Runs all tasks of the archive. Never returns.
+pub(crate) async fn run(context: ArchiveContext) {
+    let context = &context;
+    let Some(config) = &context.config else {
+        return context.run_without_bucket().await;
+    };
+    tokio::join!(
+        sealer::run(context, config),
+        Uploader::new(context, config).run(),
+        Evictor::new(context, config).run(),
+        Cleaner::new(context, config).run(),
+    );
+}

@@ -1,0 +1,26 @@
+//! Reads and writes the archive's objects in S3-compatible storage or in a mounted directory.
+//!
+//! [`open`] turns a [`BucketConfig`] into a [`StorageClient`], which implements the archive's
+//! [`Bucket`](tidings_archive::Bucket). Its calls block, while the requests run on threads of their own. `object_store`
+//! signs, retries and parses S3's requests; this crate sends them, chooses the credentials, and explains failures.
+//!
+//! No message contains a credential, and the instance metadata service is asked only if the configuration allows it.
+
+mod client;
+mod config;
+mod credentials;
+mod directory;
+mod failure;
+mod location;
+mod progress;
+mod s3;
+#[cfg(test)]
+mod tests;
+mod traffic;
+mod transport;
+
+pub use client::{StorageClient, open, open_with_variables};
+pub use config::{BucketConfig, OpenError};
+pub use directory::MARKER_FILE;
+pub use location::{Endpoint, InvalidAddress, Location, Region};
+pub use traffic::Traffic;

@@ -1,0 +1,101 @@
+//! `tidings archive verify`.
+
+use std::fmt::Write as _;
+use std::process::ExitCode;
+
+use clap::Args;
+use serde_json::json;
+use tidings_backup::{ArchiveCheck, CheckDepth, FrameRange, ObjectFault, check_timeline};
+
+use crate::agents::archive::selection::Selection;
+use crate::agents::snapshot::progress_bar;
+use crate::terminal::output::{self, OutputArgs, format_bytes, format_number, pluralize};
+use crate::terminal::printable::printable;
+
+const HINT: &str = "hint: copy these objects back from a replica or an earlier version of the bucket; readers of their frames get an error until then\n";
+
+#[derive(Args, Debug)]
+pub struct VerifyArgs {
+    #[command(flatten)]
+    selection: Selection,
+    /// Check only the names and sizes of segments, and the newest snapshot
+    #[arg(long)]
+    quick: bool,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+pub async fn run(args: VerifyArgs) -> anyhow::Result<ExitCode> {
+    let selected = args.selection.open(true)?;
+    let depth = match args.quick {
+        true => CheckDepth::Listing,
+        false => CheckDepth::Content,
+    };
+    let bar = progress_bar(None);
+    let shared_bar = bar.clone();
+    let (timeline, secret) = (selected.timeline, selected.secret.as_ref());
+    let progress = move |bytes| shared_bar.inc(bytes);
+    let check = check_timeline(
+        &selected.bucket,
+        timeline,
+        secret,
+        depth,
+        selected.has_retention(),
+        progress,
+    )
+    .await;
+    bar.finish_and_clear();
+    let check = check?;
+    let mut response = json!(check);
+    response["Ok"] = json!(check.faults.is_empty());
+    response["Timeline"] = json!(timeline.to_string());
+    output::print_response(&response, args.output, |_, _| match args.quick {
+        true => format!("note: the segments were not read\n{}", check_text(&check)),
+        false => check_text(&check),
+    })?;
+    Ok(match check.faults.is_empty() {
+        true => ExitCode::SUCCESS,
+        false => ExitCode::FAILURE,
+    })
+}
+
+/// The findings of a check, and a last line with its verdict.
+pub fn check_text(check: &ArchiveCheck) -> String {
+    let mut text = findings_text("note", &check.notes) + &findings_text("fault", &check.faults);
+    if check.faults.iter().any(|fault| fault.frames.is_some()) {
+        text.push_str(HINT);
+    }
+    let verdict = match check.faults.len() as u64 {
+        0 => "ok".to_owned(),
+        count => pluralize(count, "object is", "objects are") + " missing or damaged",
+    };
+    let _ = write!(
+        text,
+        "{verdict}: checked {} in the archive, {}, {}",
+        pluralize(check.segments, "segment", "segments"),
+        check.frames.map_or("no frames".to_owned(), frames_text),
+        format_bytes(check.bytes)
+    );
+    match check.snapshots {
+        0 => text + "\n",
+        count => format!("{text}, {}\n", pluralize(count, "snapshot", "snapshots")),
+    }
+}
+
+/// One line for each finding.
+pub fn findings_text(label: &str, findings: &[ObjectFault]) -> String {
+    let mut text = String::new();
+    for finding in findings {
+        let (object, what) = (printable(&finding.object), printable(&finding.what));
+        let _ = match finding.frames {
+            Some(frames) => writeln!(text, "{label}: {object} ({}): {what}", frames_text(frames)),
+            None => writeln!(text, "{label}: {object}: {what}"),
+        };
+    }
+    text
+}
+
+pub fn frames_text(FrameRange { first, last }: FrameRange) -> String {
+    let (first, last) = (format_number(first.get()), format_number(last.get()));
+    format!("frames {first} to {last}")
+}

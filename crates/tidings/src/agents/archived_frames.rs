@@ -1,0 +1,55 @@
+//! The part of a timeline that a snapshot file or a data directory lacks, because it is in the archive.
+
+use std::fmt;
+
+use serde::Serialize;
+use tidings_archive::Catalog;
+use tidings_event::Index;
+use tidings_timeline::StateView;
+
+use crate::terminal::output::format_number;
+use crate::terminal::printable::printable;
+
+/// Frames in the archive.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct ArchivedFrames {
+    pub url: String,
+    pub first: Index,
+    pub last: Index,
+}
+
+impl ArchivedFrames {
+    /// The frames in the catalog of a state.
+    pub fn of(state: &StateView) -> Option<ArchivedFrames> {
+        let catalog = Catalog::of(state);
+        let totals = catalog.totals();
+        Some(ArchivedFrames {
+            url: catalog.location()?.to_owned(),
+            first: totals.oldest?,
+            last: totals.newest?,
+        })
+    }
+
+    /// Those before `frame`.
+    pub fn before(self, frame: Index) -> Option<ArchivedFrames> {
+        (self.first < frame).then(|| ArchivedFrames {
+            last: self.last.min(frame.previous()),
+            ..self
+        })
+    }
+}
+
+impl fmt::Display for ArchivedFrames {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (first, last) = (
+            format_number(self.first.get()),
+            format_number(self.last.get()),
+        );
+        let url = printable(&self.url);
+        write!(
+            f,
+            "frames {first} to {last}, which are in the archive {url}"
+        )
+    }
+}

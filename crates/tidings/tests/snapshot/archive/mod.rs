@@ -1,0 +1,5 @@
+//! Backups, recoveries and checks of a history whose older part is only in the archive, which is a directory.
+
+mod fixture;
+mod lost_cluster;
+mod other_tools;
