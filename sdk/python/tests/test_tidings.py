@@ -2,6 +2,7 @@
 
 import contextlib
 import http.client
+import itertools
 import os
 import pathlib
 import signal
@@ -126,10 +127,11 @@ class WithoutAgent(unittest.TestCase):
             tidings.Client("ftp://a:1")
 
     def test_subscription_without_agent_warns_and_retries(self) -> None:
-        with socket.socket() as free:
-            free.bind(("127.0.0.1", 0))
-            address = f"127.0.0.1:{free.getsockname()[1]}"
         with contextlib.ExitStack() as contexts:
+            # The port stays bound, so that no other program can listen there.
+            unused = contexts.enter_context(socket.socket())
+            unused.bind(("127.0.0.1", 0))
+            address = f"127.0.0.1:{unused.getsockname()[1]}"
             contexts.enter_context(unittest.mock.patch.object(tidings._agents, "_WARNING_DELAY", 0.0))
             contexts.enter_context(unittest.mock.patch.object(time, "sleep", side_effect=[None, KeyboardInterrupt]))
             logs = contexts.enter_context(self.assertLogs("tidings"))
@@ -164,18 +166,26 @@ class WithoutAgent(unittest.TestCase):
         (folder / "token").write_text("hush\n")
         variables = {"TIDINGS_ADDR": f"https://127.0.0.1:{server.server_port}", "TIDINGS_TOKEN_FILE": folder / "token"}
         contexts.enter_context(unittest.mock.patch.dict(os.environ, {name: str(it) for name, it in variables.items()}))
+        # Each call makes one attempt, with enough time for a handshake on a busy machine.
+        contexts.enter_context(unittest.mock.patch.object(tidings._agents, "_RETRY_DELAY", 2 * TIMEOUT))
 
         with self.assertRaisesRegex(tidings.Unavailable, "set TIDINGS_CACERT"):
-            tidings.Client(timeout=0.05).publish("Test", "T")
+            tidings.Client().publish("Test", "T")
         with self.assertRaisesRegex(tidings.Error, "set TIDINGS_CACERT"):
             next(tidings.subscribe())
         os.environ["TIDINGS_CACERT"] = str(folder / "ca.pem")
         self.assertEqual(tidings.publish("Test", "T"), 7)
         self.assertEqual(tidings.Client(server_name="s1").publish("Test", "T"), 7)
         with self.assertRaisesRegex(tidings.Unavailable, "set TIDINGS_TLS_SERVER_NAME"):
-            tidings.Client(timeout=0.05, server_name="other.example").publish("Test", "T")
+            tidings.Client(server_name="other.example").publish("Test", "T")
         with self.assertRaisesRegex(tidings.Error, "no-such-file"):
             tidings.Client(ca_cert="no-such-file")
+
+    def test_last_short_attempt_does_not_hide_the_cause(self) -> None:
+        failures = itertools.chain([ConnectionRefusedError("refused")], itertools.repeat(socket.timeout("timed out")))
+        send = unittest.mock.patch.object(tidings._agents.Agents, "send", side_effect=failures)
+        with send, self.assertRaisesRegex(tidings.Unavailable, "refused"):
+            tidings.Client("127.0.0.1:1", timeout=0.3).publish("Test", "T")
 
     def test_publish_waits_as_long_as_the_agent_asks(self) -> None:
         date = {"Date": "Sun, 06 Nov 1994 08:49:36 GMT", "Retry-After": "Sun, 06 Nov 1994 08:49:37 GMT"}

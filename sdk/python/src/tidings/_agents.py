@@ -97,6 +97,7 @@ class Agents:
         delays = Delays(agents)
         first_limit = max(min(self.timeout / agents, _ATTEMPT_TIME), _ATTEMPT_TIME_MIN) + work_time
         timeouts = 0
+        problem = ""
         while True:
             turn = self.turn
             limit = max(min(first_limit * 2 ** (timeouts // agents), deadline - time.monotonic()), 0.001)
@@ -111,8 +112,11 @@ class Agents:
                     problem += f" ({code})"
                     delays.note(response)
             except (OSError, http.client.HTTPException, ValueError) as error:
-                timeouts += isinstance(error, socket.timeout)
-                problem = _tls.explain(error)
+                is_timeout = isinstance(error, socket.timeout)
+                timeouts += is_timeout
+                # An attempt that the deadline has cut short does not hide why the earlier ones failed.
+                if not (problem and is_timeout and limit < _ATTEMPT_TIME_MIN):
+                    problem = _tls.explain(error)
             self.report(started, problem)
             self.leave(turn)
             delay = delays.next()
