@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 /// A test that lacks a program prints this and the program's name; `tidings_interop::missing_requirement` writes it.
 const MISSING: &str = "cannot run here without ";
 /// How much of a failed test's output the summary repeats.
-const FAILURE_LINES_MAX: usize = 6;
+const FAILURE_LINES_MAX: usize = 16;
 const FAILURE_LINE_CHARS_MAX: usize = 300;
 
 /// How many tests ended how.
@@ -66,7 +66,8 @@ impl Results {
             return;
         };
         let is_cause = line.contains(" panicked at ") || line.starts_with("Error: ");
-        if (is_cause || !lines.is_empty()) && lines.len() < FAILURE_LINES_MAX {
+        let has_text = line.contains(char::is_alphanumeric);
+        if (is_cause || !lines.is_empty()) && has_text && lines.len() < FAILURE_LINES_MAX {
             lines.push(line.chars().take(FAILURE_LINE_CHARS_MAX).collect());
         }
     }

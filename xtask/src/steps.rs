@@ -22,8 +22,8 @@ pub struct Steps {
     missing: BTreeMap<String, u64>,
     /// The command that installs each missing program.
     remedies: BTreeMap<String, String>,
-    /// The name and the cause of each failed test.
-    failures: Vec<(String, Vec<String>)>,
+    /// The name and the cause of each failed test, by step.
+    failures: BTreeMap<String, Vec<(String, Vec<String>)>>,
 }
 
 struct Step {
@@ -114,7 +114,7 @@ impl Steps {
                 *self.missing.entry(program).or_default() += tests;
             }
         }
-        self.failures.append(&mut results.failures);
+        self.failures.insert(name.to_owned(), results.failures);
         if run.is_ok() && results.tally.passed == 0 {
             run = Err(anyhow::anyhow!("it ran no test"));
         }
@@ -157,13 +157,13 @@ impl Steps {
         let mut sum = Tally::default();
         for step in &self.done {
             println!("{}", step.row());
+            for (test, cause) in self.failures.get(&step.name).into_iter().flatten() {
+                println!("    failed test: {test}");
+                cause.iter().for_each(|line| println!("      {line}"));
+            }
             let counted = step.counted();
             sum.passed += counted.passed;
             sum.failed += counted.failed;
-        }
-        for (test, cause) in &self.failures {
-            println!("  failed test: {test}");
-            cause.iter().for_each(|line| println!("      {line}"));
         }
         for (program, tests) in &self.missing {
             let remedy = self.remedies.get(program).map_or("", String::as_str);

@@ -31,10 +31,10 @@ fn run(command: &mut Command) -> Result<String> {
         .with_context(|| format!("cannot run {command:?}"))?;
     ensure!(
         output.status.success(),
-        "{command:?}: {}\n{}\n{}",
+        "{}\n{}\n{}\nfrom {command:?}",
         output.status,
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr)
+        String::from_utf8_lossy(&output.stderr),
+        String::from_utf8_lossy(&output.stdout)
     );
     Ok(String::from_utf8_lossy(&output.stderr).into_owned())
 }
