@@ -77,6 +77,8 @@ kinds = {{ .Values.kubernetes.kinds | default (list "defaults") | toJson }}
 {{- if not (or (has $kind (splitList " " $core)) (regexMatch `^[a-z0-9-]+(\.[a-z0-9-]+)+$` $kind)) }}
 {{- fail (printf "kubernetes.kinds has %q; a role needs the name that `kubectl api-resources -o name` prints, such as ingresses.networking.k8s.io" $kind) }}
 {{- end }}
+{{- /* The follower reads Events in the core group. */}}
+{{- if eq $kind "events.events.k8s.io" }}{{ $kind = "events" }}{{ end }}
 {{- $parts := splitList "." $kind }}
 {{- $group := join "." (rest $parts) }}
 {{- $_ := set $groups $group (append (get $groups $group | default list) (first $parts)) }}

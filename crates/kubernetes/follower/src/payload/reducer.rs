@@ -32,6 +32,7 @@ const OMITTED_ANNOTATIONS: [&str; 6] = [
     "control-plane.alpha.kubernetes.io/leader",
 ];
 
+const CHANGE_CAUSE: &str = "kubernetes.io/change-cause";
 /// The controller changes this annotation of a Deployment just after each rollout begins. It would be the latest
 /// difference, instead of the image. The ReplicaSets have it too.
 const REVISION: &str = "deployment.kubernetes.io/revision";
@@ -186,6 +187,10 @@ impl Writer<'_> {
                 self.push_list(value, |writer, item| writer.push_variable(item, depth + 1))
             }
             Some(b'{') if has_variables => self.push_object(value, Self::push_hidden_field),
+            // Variables as a text, unlike the label `env: prod`.
+            Some(b'"') if has_variables && (value.contains('=') || value.contains("\\n")) => {
+                self.push_hidden(name, value)
+            }
             Some(b'{') if name == "annotations" => {
                 self.push_object(value, |writer, name, value| {
                     match OMITTED_ANNOTATIONS.iter().any(|part| name.contains(part)) {
@@ -193,6 +198,10 @@ impl Writer<'_> {
                         false if name == REVISION && writer.topic == "KubeDeployment" => {}
                         // Controllers copy tokens into the annotations of Secrets.
                         false if writer.topic == "KubeSecret" || is_digest(name) => {
+                            writer.push_hidden_field(name, value)
+                        }
+                        // `kubectl set env --record` stores its command line there.
+                        false if name == CHANGE_CAUSE && writer.sets_variables(value) => {
                             writer.push_hidden_field(name, value)
                         }
                         false => writer.push_field(name, value, depth + 1),
@@ -203,7 +212,11 @@ impl Writer<'_> {
         }
     }
 
-    /// Appends `{"name":…,"value":…}`, or a text such as `NAME=value`.
+    fn sets_variables(&self, command: &str) -> bool {
+        !self.reducer.env_values && (command.contains(" env ") || command.contains(" --env"))
+    }
+
+    /// Appends `{"name":…,"value":…}`, `{"NAME":…}`, or a text such as `NAME=value`.
     fn push_variable(&mut self, variable: &str, depth: usize) {
         if !variable.starts_with('{') {
             return self.push_hidden("", variable);
@@ -214,6 +227,7 @@ impl Writer<'_> {
                 writer.push_name(name);
                 writer.push_hidden(&variable_name, value);
             }
+            _ if variable_name.is_empty() => writer.push_hidden_field(name, value),
             _ => writer.push_field(name, value, depth + 1),
         });
     }

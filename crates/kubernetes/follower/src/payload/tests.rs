@@ -95,6 +95,18 @@ fn no_secret_is_stored_but_its_change_is_visible() {
                 "Widget",
                 json!({ "spec": { "db": { "extraEnv": [format!("PASSWORD={value}")] } } }),
             ),
+            (
+                "Widget",
+                json!({ "spec": { "env": [{ "PASSWORD": value }] } }),
+            ),
+            (
+                "Widget",
+                json!({ "spec": { "values": { "extraEnv": format!("- name: A\n  value: {value}") } } }),
+            ),
+            (
+                "Deployment",
+                json!({ "metadata": { "annotations": { "kubernetes.io/change-cause": format!("kubectl set env deploy/web A={value}") } } }),
+            ),
         ]
     };
     for ((kind, object), (_, changed)) in objects(PASSWORD).into_iter().zip(objects("another")) {
