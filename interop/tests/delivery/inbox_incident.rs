@@ -123,6 +123,56 @@ fn commit_and_alert_appear_beside_the_crash() -> Result<()> {
 }
 
 #[test]
+fn alerts_appear_beside_their_node_and_their_deployment() -> Result<()> {
+    let (agent, _) = start_with_commit()?;
+    // A Node has no namespace of its own.
+    for (kind, label, name, namespace) in [
+        ("Node", "node", "worker-1", "default"),
+        ("Deployment", "deployment", "checkout", "shop"),
+    ] {
+        let topic = format!("Kube{kind}");
+        let payload = json!({"Status": {"State": "Ready"}, "Object": {"kind": kind}});
+        agent.publish(&[json!({"Topic": topic, "Type": "Created", "Key": name, "Namespace": namespace, "Payload": payload})])?;
+        let mut labels = json!({"alertname": "Down", "namespace": "shop"});
+        labels[label] = json!(name);
+        let began = jiff::Timestamp::now().to_string();
+        let alert = json!({"alerts": [{"status": "firing", "labels": labels, "startsAt": began, "fingerprint": label}]});
+        send(&agent, "POST", "/v1/inbox/alertmanager", &alert)?;
+
+        let target = format!("/v1/history/object?topic={topic}:{name}&namespace={namespace}");
+        let keys = wait_for(&target, || {
+            let answer = agent.get_json(&target)?;
+            let lanes = answer["Lanes"].as_array().context("no lanes")?.iter();
+            let alerts = lanes.filter(|lane| lane["Topic"] == "Alert");
+            let keys: Vec<Value> = alerts.map(|lane| lane["Key"].clone()).collect();
+            Ok(Some(keys).filter(|keys| !keys.is_empty()))
+        })?;
+        assert_eq!(keys, [json!(format!("alertmanager/Down/{label}"))]);
+    }
+    Ok(())
+}
+
+#[test]
+fn commit_appears_beside_the_crashed_pod_of_its_deployment() -> Result<()> {
+    let (agent, commit) = start_with_commit()?;
+    let owners = json!([
+        {"Kind": "ReplicaSet", "Topic": "KubeReplicaSet", "Name": "checkout-7d9"},
+        {"Kind": "Deployment", "Topic": "KubeDeployment", "Name": "checkout"},
+    ]);
+    let payload = json!({"Status": {"State": "CrashLoopBackOff"}, "Owners": owners, "Object": {"kind": "Pod"}});
+    let pod = json!({"Topic": "KubePod", "Type": "ContainerCrashed", "Key": "checkout-7d9-x2", "Namespace": "shop", "Payload": payload});
+    let crash = agent.publish(&[pod])?;
+
+    let changes = agent.get_json(&format!("/v1/history/changes?index={crash}"))?;
+    let mut changes = changes["Changes"].as_array().context("no changes")?.iter();
+    let change = changes
+        .find(|it| it["Event"]["Id"] == commit["Id"])
+        .context("the commit is not listed")?;
+    assert_eq!(change["Relation"], "object");
+    Ok(())
+}
+
+#[test]
 fn senders_text_stays_text_in_terminal_and_chat() -> Result<()> {
     let (agent, _) = start_with_commit()?;
     let arguments = ["history", "--namespace", "shop", "--addr", &agent.url()];

@@ -1,8 +1,8 @@
-//! Inboxes under overload, and without a leader.
+//! Inboxes with the signatures of each sender, under overload, and without a leader.
 
 use std::fs::{self, File};
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use data_encoding::HEXLOWER;
 use futures_util::future::select_all;
@@ -36,9 +36,13 @@ async fn add_inbox(server: &Server, name: &str) {
     assert!(added.status < 300, "{}", added.text());
 }
 
+fn sign(secret: &str, text: &str) -> String {
+    let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
+    HEXLOWER.encode(hmac::sign(&key, text.as_bytes()).as_ref())
+}
+
 async fn deliver(server: &Server, inbox: &str, body: &str) -> Response {
-    let key = hmac::Key::new(hmac::HMAC_SHA256, SECRET.as_bytes());
-    let signature = HEXLOWER.encode(hmac::sign(&key, body.as_bytes()).as_ref());
+    let signature = sign(SECRET, body);
     let (path, headers) = (format!("/v1/inbox/{inbox}"), [("x-signature", &*signature)]);
     server
         .request("POST", &path, &headers, body.as_bytes())
@@ -82,6 +86,97 @@ async fn await_spool(server: &Server, is_wanted: impl Fn(&Value) -> bool) -> Val
         }
     };
     timeout(Duration::from_secs(60), waiting).await.unwrap()
+}
+
+#[tokio::test]
+async fn presets_accept_their_senders_signature_and_refuse_a_wrong_one() {
+    const GITHUB: &str = r#"{"hook":{"events":["push"]},"organization":{"login":"acme"}}"#;
+    const GITLAB: &str = r#"{"object_kind":"push","ref":"refs/heads/main","after":"9f3c2ab71d"}"#;
+    const SENTRY: &str = r#"{"action":"created","data":{"issue":{"id":"1","title":"Timeout","project":{"slug":"shop"}}}}"#;
+    const FLUX: &str = r#"{"involvedObject":{"kind":"Kustomization","namespace":"apps","name":"shop"},"severity":"info","reason":"Progressing","message":"Applied"}"#;
+    const GRAFANA: &str = r#"{"alerts":[{"status":"firing","fingerprint":"f1"}]}"#;
+    let now = UNIX_EPOCH.elapsed().unwrap().as_secs().to_string();
+    // Each row has the preset, the body, another header of the sender, and the header that proves the secret.
+    let requests = |secret: &str| {
+        let plain = ("Content-Type", "application/json");
+        [
+            (
+                "github",
+                GITHUB,
+                ("X-GitHub-Event", "ping"),
+                "X-Hub-Signature-256",
+                format!("sha256={}", sign(secret, GITHUB)),
+            ),
+            (
+                "gitlab",
+                GITLAB,
+                ("X-Gitlab-Event", "Push Hook"),
+                "X-Gitlab-Token",
+                secret.to_owned(),
+            ),
+            (
+                "sentry",
+                SENTRY,
+                ("Sentry-Hook-Resource", "issue"),
+                "Sentry-Hook-Signature",
+                sign(secret, SENTRY),
+            ),
+            (
+                "flux",
+                FLUX,
+                plain,
+                "X-Signature",
+                format!("sha256={}", sign(secret, FLUX)),
+            ),
+            (
+                "grafana",
+                GRAFANA,
+                plain,
+                "X-Grafana-Alerting-Signature",
+                sign(secret, GRAFANA),
+            ),
+            (
+                "grafana",
+                GRAFANA,
+                ("X-Grafana-Alerting-Timestamp", now.as_str()),
+                "X-Grafana-Alerting-Signature",
+                sign(secret, &format!("{now}:{GRAFANA}")),
+            ),
+        ]
+    };
+    let rows = requests(SECRET)
+        .into_iter()
+        .zip(requests("the secret of a stranger"));
+    for ((preset, body, other, header, right), (.., wrong)) in rows {
+        let server = Server::start().await;
+        let inbox = json!({ "From": preset, "Secret": SECRET }).to_string();
+        let headers = [("content-type", "application/json")];
+        let added = server
+            .request("PUT", "/v1/inboxes/in", &headers, inbox.as_bytes())
+            .await;
+        assert!(added.status < 300, "{preset}: {}", added.text());
+
+        let headers = [other, (header, wrong.as_str())];
+        let refused = server
+            .request("POST", "/v1/inbox/in", &headers, body.as_bytes())
+            .await;
+        assert_eq!(
+            (refused.status, &*refused.code()),
+            (401, "sender_unauthorized"),
+            "{preset}"
+        );
+
+        let headers = [other, (header, right.as_str())];
+        let accepted = server
+            .request("POST", "/v1/inbox/in", &headers, body.as_bytes())
+            .await;
+        assert_eq!(
+            accepted.json()["Result"],
+            "published",
+            "{preset}: {}",
+            accepted.text()
+        );
+    }
 }
 
 #[tokio::test]

@@ -366,3 +366,21 @@ impl InboxTask {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::relay::REFRESH_WAIT_MAX;
+    use super::{INBOX_ANSWER_WITHIN, SPOOL_WAIT_MAX};
+
+    /// Sentry waits one second, of which the network and the write to the spool need a part.
+    #[test]
+    fn waits_before_a_spooled_answer_end_well_before_sentrys_timeout() {
+        let on_relay = REFRESH_WAIT_MAX + INBOX_ANSWER_WITHIN;
+        let on_server = INBOX_ANSWER_WITHIN + SPOOL_WAIT_MAX;
+        for waits in [on_relay, on_server] {
+            assert!(waits <= Duration::from_millis(600), "{waits:?}");
+        }
+    }
+}

@@ -39,7 +39,7 @@ const FETCH_PAUSE: Duration = Duration::from_millis(50);
 /// A delivery first refreshes keys that are older, so that a secret ends as quickly as a token.
 const KEYS_AGE_MAX: Duration = Duration::from_secs(1);
 /// How long it waits for that. Together with the wait for a server, this stays below Sentry's timeout of a second.
-const REFRESH_WAIT_MAX: Duration = Duration::from_millis(150);
+pub(super) const REFRESH_WAIT_MAX: Duration = Duration::from_millis(150);
 /// How long a refusal waits for the current keys.
 const CONFIRM_WAIT_MAX: Duration = Duration::from_secs(2);
 /// Largest response of a server.
