@@ -485,7 +485,7 @@ fn render_chart(settings: &[&str]) -> Result<BTreeMap<(String, String), Value>> 
     let chart = root().join("deploy/helm/tidings");
     let text = output(
         helm()?
-            .args(["template", "test"])
+            .args(["template", "test", "--namespace=default"])
             .arg(chart)
             .args(settings.iter().flat_map(|setting| ["--set", setting])),
     )?;
@@ -587,6 +587,57 @@ fn server_of_the_chart_is_ready_while_its_archive_is_away() -> Result<()> {
 }
 
 #[test]
+fn chart_gives_inboxes_a_port_and_a_service_of_their_own() -> Result<()> {
+    let service = ("Service".to_owned(), "test-tidings-inboxes".to_owned());
+    // `helm upgrade --reuse-values` can leave out `inboxes`, or some of its keys.
+    for off in ["inboxes.port=0", "inboxes=null"] {
+        let objects = render_chart(&[off])?;
+        assert!(!objects.contains_key(&service), "{off}");
+        let text = container(&objects).to_string().to_lowercase();
+        assert!(!text.contains("inboxes"), "{text}");
+    }
+    for (settings, service_type, url) in [
+        (
+            "inboxes.serviceType=null,inboxes.url=null",
+            "ClusterIP",
+            Some("http://test-tidings-inboxes.default:80"),
+        ),
+        (
+            "inboxes.serviceType=LoadBalancer,inboxes.url=https://hooks.test",
+            "LoadBalancer",
+            Some("https://hooks.test"),
+        ),
+        (
+            "config=inboxes.tls_cert = \"/a.pem\"",
+            "ClusterIP",
+            Some("https://test-tidings-inboxes.default:80"),
+        ),
+        (
+            "config=inboxes.url = \"https://hooks.test\"",
+            "ClusterIP",
+            None,
+        ),
+    ] {
+        let objects = render_chart(&["inboxes.port=80", settings])?;
+        let spec = &objects[&service]["spec"];
+        assert_eq!(spec["type"], service_type);
+        assert_eq!(
+            spec["ports"],
+            json!([{ "name": "inboxes", "port": 80, "targetPort": "inboxes" }])
+        );
+        assert_eq!(
+            container(&objects)["ports"][2],
+            json!({ "name": "inboxes", "containerPort": 7490 })
+        );
+        let environment = described_pod(&objects, 0)?.environment;
+        assert_eq!(environment["TIDINGS_INBOXES_ADDRESS"], "0.0.0.0:7490");
+        let found = environment.get("TIDINGS_INBOXES_URL").map(String::as_str);
+        assert_eq!(found, url, "{settings}");
+    }
+    Ok(())
+}
+
+#[test]
 fn chart_notices_tls_in_its_config() -> Result<()> {
     for (config, scheme) in [
         ("[http]\ntls_cert = \"/a.pem\" # ours", "HTTPS"),
@@ -683,5 +734,19 @@ fn role_of_the_chart_covers_only_the_chosen_kinds() -> Result<()> {
         let error = render_chart(&[&format!("kubernetes.kinds={{{kind}}}")]).unwrap_err();
         assert!(error.to_string().contains("api-resources"), "{error}");
     }
+    Ok(())
+}
+
+/// The follower reads Events in the core group, under either name.
+#[test]
+fn role_of_the_chart_grants_core_events_for_events_k8s_io() -> Result<()> {
+    let objects = render_chart(&[
+        "kubernetes.namespaces={shop}",
+        "kubernetes.kinds={events.events.k8s.io}",
+    ])?;
+    let mut objects = objects.values();
+    let role = objects.find(|it| it["kind"] == "Role").context("no role")?;
+    let rules = json!([{ "apiGroups": [""], "resources": ["events"], "verbs": ["list", "watch"] }]);
+    assert_eq!(role["rules"], rules);
     Ok(())
 }

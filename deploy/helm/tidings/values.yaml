@@ -74,6 +74,13 @@ service:
   type: ClusterIP
   port: 7480
 
+# A port that serves only inboxes, with a Service of its own, such as `tidings-inboxes`. It does not use `tls`: put an
+# Ingress with TLS in front of it, or set tls_cert and tls_key under [inboxes] in `config`.
+inboxes:
+  port: 0                  # the Service's port, such as 7490; 0 turns it off
+  url: ""                  # how senders reach the inboxes, such as https://hooks.example; by default, the Service's name
+  serviceType: ClusterIP
+
 podDisruptionBudget:
   enabled: true
 

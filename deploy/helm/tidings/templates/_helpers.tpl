@@ -39,6 +39,16 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- if or (.Values.tls).secretName (contains " http.tls_cert " (include "tidings.settings" .)) }}https{{ else }}http{{ end }}
 {{- end }}
 
+{{- /* How senders reach the inboxes. Empty if `config` sets it, or if they use the address of the HTTP API. */}}
+{{- define "tidings.inboxesUrl" -}}
+{{- $settings := include "tidings.settings" . }}
+{{- if (.Values.inboxes).url }}{{ .Values.inboxes.url }}
+{{- else if and (int (.Values.inboxes).port) (not (contains " inboxes.url " $settings)) }}
+{{- $scheme := ternary "https" "http" (contains " inboxes.tls_cert " $settings) }}
+{{- printf "%s://%s-inboxes.%s:%d" $scheme (include "tidings.name" .) .Release.Namespace (int .Values.inboxes.port) }}
+{{- end }}
+{{- end }}
+
 {{- /* Not empty if clients need a certificate. */}}
 {{- define "tidings.clientCertificates" -}}
 {{- if contains " http.tls_client_ca " (include "tidings.settings" .) }}true{{ end }}

@@ -26,3 +26,19 @@ spec:
   ports:
     - { name: http, port: 7480, targetPort: http }
     - { name: peers, port: 7481, targetPort: peers }
+{{- with int (.Values.inboxes).port }}
+---
+# For the senders of webhooks, which need no access to the HTTP API.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-inboxes
+  labels:
+    {{- include "tidings.labels" $ | nindent 4 }}
+    app.kubernetes.io/component: inboxes
+spec:
+  type: {{ $.Values.inboxes.serviceType | default "ClusterIP" }}
+  selector: {{- include "tidings.selector" $ | nindent 4 }}
+  ports:
+    - { name: inboxes, port: {{ . }}, targetPort: inboxes }
+{{- end }}

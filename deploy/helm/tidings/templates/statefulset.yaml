@@ -85,6 +85,12 @@ spec:
             - { name: TIDINGS_HTTP_TLS_CERT, value: /run/secrets/tidings-tls/tls.crt }
             - { name: TIDINGS_HTTP_TLS_KEY, value: /run/secrets/tidings-tls/tls.key }
             {{- end }}
+            {{- if int (.Values.inboxes).port }}
+            - { name: TIDINGS_INBOXES_ADDRESS, value: "0.0.0.0:7490" }
+            {{- end }}
+            {{- with include "tidings.inboxesUrl" . }}
+            - { name: TIDINGS_INBOXES_URL, value: {{ quote . }} }
+            {{- end }}
             {{- range $key, $value := pick $archive "url" "endpoint" "region" }}
             {{- if $value }}
             - { name: TIDINGS_ARCHIVE_{{ upper $key }}, value: {{ quote $value }} }
@@ -111,6 +117,9 @@ spec:
           ports:
             - { name: http, containerPort: 7480 }
             - { name: peers, containerPort: 7481 }
+            {{- if int (.Values.inboxes).port }}
+            - { name: inboxes, containerPort: 7490 }
+            {{- end }}
           # The agent listens only after it has recovered its data.
           startupProbe:
             {{- include "tidings.liveProbe" . | nindent 12 }}
