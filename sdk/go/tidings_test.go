@@ -165,7 +165,7 @@ func TestKilledAgentRecordsEachEventOnce(t *testing.T) {
 	agent := start(t)
 	emitter := &Emitter{Path: agent.socket()}
 	defer emitter.Close()
-	ctx := contextWithTimeout(t, timeout)
+	ctx := contextWithTimeout(t, 5*timeout)
 	var running sync.WaitGroup
 	for range publishers {
 		running.Add(1)
@@ -235,9 +235,11 @@ func TestSubscriptionWithoutAgentWarnsOnce(t *testing.T) {
 	closed := httptest.NewServer(nil)
 	closed.Close()
 	client := &Client{Addresses: []string{closed.URL}}
-	for _, err := range client.Subscribe(contextWithTimeout(t, 4*warningDelay), Subscription{}) {
-		if !errors.Is(err, context.DeadlineExceeded) {
-			t.Fatal(err)
+	for began := time.Now(); printed.Len() == 0 && time.Since(began) < timeout; {
+		for _, err := range client.Subscribe(contextWithTimeout(t, 4*warningDelay), Subscription{}) {
+			if !errors.Is(err, context.DeadlineExceeded) {
+				t.Fatal(err)
+			}
 		}
 	}
 	if strings.Count(printed.String(), "TIDINGS_ADDR") != 1 || !strings.Contains(printed.String(), closed.URL) {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use tidings_interop::cluster::{wait_for, wait_within};
-use tidings_interop::{Agent, AgentOptions, Response, process, request, tidings};
+use tidings_interop::{Agent, AgentOptions, Response, process, request_within, tidings};
 
 /// The token of the servers, which permits everything.
 pub const TOKEN: &str = "the-token-of-the-servers-with-an-archive";
@@ -150,7 +150,8 @@ impl Client<'_> {
             ("Content-Type", content_type),
         ];
         wait_for(&format!("a leader for {method} {target}"), || {
-            let response = request(self.address, method, target, &headers, body.as_bytes())?;
+            let (address, body) = (self.address, body.as_bytes());
+            let response = request_within(UPLOAD_TIMEOUT, address, method, target, &headers, body)?;
             let code = response.error_code().unwrap_or_default();
             let is_temporary = ["no_leader", "outcome_unknown", "head_pending", "behind"];
             Ok((!is_temporary.contains(&&*code)).then_some(response))

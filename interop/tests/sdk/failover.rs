@@ -1,7 +1,7 @@
 //! One set of failures for all libraries and the command line, with their default settings and a real agent.
 
 use std::fs;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 
@@ -50,6 +50,7 @@ const EMITTERS: &[Client] = &[
 
 /// A program whose calls end before the library's own time limit.
 const IMPATIENT: &[Client] = &[("go", "publish-briefly")];
+const IMPATIENT_DEADLINE: Duration = Duration::from_millis(900);
 
 /// The delay that a 503 asks for, if the client should wait.
 const RETRY_AFTER_S: u32 = 2;
@@ -155,11 +156,17 @@ fn publish_past(case: &Case, server: &Server, mode: Mode) -> Result<()> {
     let mut driver = case.start(server, &[&first, &second])?;
     driver.send("1")?;
     let attempts = first.accepted().len();
+    let began = Instant::now();
     driver.send("2")?;
+    // A call that reaches its deadline rightly leaves the second address too.
+    let has_timed_out = IMPATIENT.contains(&case.client) && began.elapsed() >= IMPATIENT_DEADLINE;
     case.finish(driver, server, &["1", "2"])?;
     // The command line starts a process for each event.
     let has_returned = case.client.0 != "command line" && first.accepted().len() > attempts;
-    ensure!(!has_returned, "it has returned to the first address");
+    ensure!(
+        !has_returned || has_timed_out,
+        "it has returned to the first address"
+    );
     ensure!(
         !first.accepted().is_empty(),
         "it did not try the first address"

@@ -136,22 +136,24 @@ test("subscription reports a gap and continues after it", async (t) => {
 test("subscription returns a frame once that a lost connection has cut", async (t) => {
   const frame = (index) => Buffer.from(`{"Index":${index},"Events":[{"Key":"é${index}"}]}\n`);
   const requested = [];
+  let socket;
   const addresses = await serve(t, (request, response) => {
     const index = Number(new URL(request.url, "http://agent").searchParams.get("index") ?? 1);
     requested.push(index);
+    socket = request.socket;
     response.writeHead(200, { "X-Tidings-Timeline": "T" });
     // Ends in the middle of the character `é` of the next frame.
     const next = frame(index + 1);
     const cut = next.indexOf("é") + 1;
     response.write(Buffer.concat([frame(index), next.subarray(0, cut)]), () => {
-      if (index < 3) setTimeout(() => request.socket.destroy(), 10);
-      else response.write(next.subarray(cut));
+      if (index >= 3) response.write(next.subarray(cut));
     });
   });
   const frames = new Client({ addresses }).subscribe([], { after: 0 });
   const keys = [];
   for await (const frame of frames) {
     keys.push(frame.Events[0].Key);
+    if (frame.Index < 3) socket.destroy();
     if (frame.Index === 4) break;
   }
   assert.deepEqual(keys, ["é1", "é2", "é3", "é4"]);
@@ -224,7 +226,7 @@ test("another agent is used when one is unreachable or silent", async (t) => {
   const agent = await Agent.start(t);
   const broken = await serve(t, (request) => request.socket.destroy());
   const silent = await serve(t, () => {});
-  const client = new Client({ addresses: [broken, silent, agent.address], timeoutMs: 9_000 });
+  const client = new Client({ addresses: [broken, silent, agent.address], timeoutMs: TIMEOUT_MS });
   assert.equal(await client.publish("Test", "T"), 1);
 });
 
@@ -318,13 +320,15 @@ test("a change of the state is not repeated if an agent may have executed it", a
   assert.equal(requests, 1);
 });
 
-test("the last attempt, which has little time, does not hide the reason of a failure", async (t) => {
+test("the last attempt, which has little time, does not hide the reason of a failure", async () => {
   let requests = 0;
-  const addresses = await serve(t, (_, response) => {
+  const fetch = async (_, { signal }) => {
     requests += 1;
-    if (requests === 1) response.writeHead(503).end('{"Error":{"Code":"no_leader","Message":"no leader yet"}}');
-  });
-  const client = new Client({ addresses, timeoutMs: 1_000 });
+    if (requests === 1) return new Response('{"Error":{"Code":"no_leader","Message":"no leader yet"}}', { status: 503 });
+    await once(signal, "abort");
+    throw signal.reason;
+  };
+  const client = new Client({ addresses: "s1:7480", timeoutMs: 1_000, fetch });
   await assert.rejects(client.publish("Test", "T"), (error) => {
     assert.match(error.message, /within 1 s: no leader yet \(no_leader\)/);
     return error instanceof Unavailable;

@@ -109,6 +109,8 @@ async fn new_servers_receive_a_compressed_history_in_their_own_format() {
         server
     });
     let mut cluster = Cluster::of(servers).await;
+    let segment_bytes = || cluster.replicas[0].state().settings.segment_bytes;
+    until("the settings apply", || segment_bytes() == 4000).await;
     for n in 0..5 {
         publish_many(&cluster.replicas[0], &format!("e{n}-"), 20, 20).await;
     }

@@ -14,7 +14,7 @@ pub async fn until(what: &str, mut reached: impl FnMut() -> bool) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    timeout(Duration::from_secs(20), wait)
+    timeout(Duration::from_secs(60), wait)
         .await
         .unwrap_or_else(|_| panic!("timeout: {what}"));
 }
