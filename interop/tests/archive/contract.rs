@@ -68,7 +68,7 @@ fn open(
 }
 
 fn check_server(storage: &ObjectStorage) -> Result<()> {
-    use BucketErrorKind::{Denied, Unavailable};
+    use BucketErrorKind::{Denied, NoStorage, Unavailable};
     // Its name begins with the client's prefix, but it belongs to another one.
     storage.put("team/production/a", b"other")?;
     let client = open(storage, "s3://archive/team/prod", &[])?;
@@ -79,8 +79,8 @@ fn check_server(storage: &ObjectStorage) -> Result<()> {
     assert_eq!(whole.list_folders("")?, ["team/"]);
 
     let elsewhere = open(storage, "s3://absent", &[])?;
-    check_error(elsewhere.get("a"), Unavailable, "create the bucket")?;
-    check_error(elsewhere.list(""), Unavailable, "create the bucket")?;
+    check_error(elsewhere.get("a"), NoStorage, "create the bucket")?;
+    check_error(elsewhere.list(""), NoStorage, "create the bucket")?;
     for variable in ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"] {
         let wrong = open(storage, "s3://archive", &[(variable, "wrong-value")])?;
         let error = wrong.put("a", "x".into()).err().context("it was stored")?;

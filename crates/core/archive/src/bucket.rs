@@ -101,7 +101,10 @@ pub enum BucketErrorKind {
     /// The storage rejects the credentials, or there are none.
     #[error("access is denied")]
     Denied,
-    /// Any other failure, also a missing bucket or mount. A later attempt may succeed.
+    /// The bucket or the directory does not exist, so its objects may be lost.
+    #[error("the storage is unavailable")]
+    NoStorage,
+    /// Any other failure. A later attempt may succeed.
     #[error("the storage is unavailable")]
     Unavailable,
 }

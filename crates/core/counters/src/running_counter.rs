@@ -295,7 +295,9 @@ impl RunningCounter {
         let has_changed = self.written.is_none_or(|(revision, index)| {
             revision != self.tally.revision || position.get() >= index.get() + CHECKPOINT_FRAMES
         });
-        let is_complete = self.compiled.is_ok() && self.search.is_none() && self.unmerged.is_none();
+        // A lost object may never come back.
+        let has_searched = (self.search.as_ref()).is_none_or(|it| it.in_archive.has_lost_object());
+        let is_complete = self.compiled.is_ok() && has_searched && self.unmerged.is_none();
         has_changed && is_complete && (is_last || Instant::now() >= self.next_checkpoint)
     }
 

@@ -161,11 +161,13 @@ impl Files {
         match fs::metadata(&marker) {
             Ok(_) => Ok(()),
             Err(error) if error.kind() == ErrorKind::NotFound => {
-                Err(Failure::unavailable(format!(
+                let sentence = format!(
                     "the directory has no file {MARKER_FILE}, so it may not be mounted; mount it, and for a new archive, \
                  run `touch {}` once",
                     marker.display()
-                )))
+                );
+                let kind = BucketErrorKind::NoStorage;
+                Err(Failure { kind, sentence })
             }
             Err(error) => Err(explain(&error)),
         }

@@ -46,7 +46,9 @@ impl From<BucketError> for Failure {
         match error.kind {
             BucketErrorKind::NotFound => Failure::new(ArchiveFailure::Missing, REPAIR),
             BucketErrorKind::TooShort => Failure::damaged("it is shorter than at its upload"),
-            kind @ (BucketErrorKind::Denied | BucketErrorKind::Unavailable) => {
+            kind @ (BucketErrorKind::Denied
+            | BucketErrorKind::NoStorage
+            | BucketErrorKind::Unavailable) => {
                 let details = error.source().map(|it| format!(": {}", error_chain(it)));
                 let cause = format!("{kind}{}; retry later", details.unwrap_or_default());
                 Failure::new(ArchiveFailure::Unreachable, cause)

@@ -26,7 +26,7 @@ use crate::{
     storage::machine::{Machine, MachineShared},
 };
 
-/// A bucket is the timeline's archive if it has one of this many newest objects. One lost object stops no upload.
+/// A bucket is the timeline's archive if it has the oldest object, or one of this many newest objects or manifests.
 const PROBED_OBJECTS_MAX: usize = 4;
 /// How often a server without a bucket looks whether the timeline has an archive.
 const NO_BUCKET_INTERVAL: Duration = Duration::from_secs(1);
@@ -193,6 +193,18 @@ pub(super) async fn check_bucket(
     for segment in &newest {
         if has_object(config, segment).await? {
             return Ok(());
+        }
+    }
+    // Lost objects must stop neither uploads nor their own repair.
+    if let Some(oldest) = catalog.segments().find(was_uploaded)
+        && has_object(config, &oldest).await?
+    {
+        return Ok(());
+    }
+    for name in newest.iter().map(ArchivedSegment::manifest_name) {
+        match request(config, move |bucket| bucket.get(&name)).await {
+            Err(ArchiveError::Bucket(error)) if error.is_lost_object() => {}
+            read => return read.map(drop),
         }
     }
     if let Some(segment) = newest.first() {

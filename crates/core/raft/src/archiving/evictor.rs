@@ -7,7 +7,8 @@ use std::{
 
 use tidings_archive::{ArchiveConfig, ArchivedSegment, BucketErrorKind, Catalog};
 use tidings_event::Index;
-use tidings_store::SegmentInfo;
+use tidings_platform::fs;
+use tidings_store::{SegmentInfo, StoreError};
 use tidings_timeline::TimelineId;
 use tokio::time::Instant;
 
@@ -21,6 +22,8 @@ use crate::replica::retention::{self, RetentionLimits};
 
 /// A backlog that does not move for this long is a problem on every server. Longer than the wait for a search index.
 const STALL_AFTER: Duration = Duration::from_secs(600);
+/// The folder in the data directory with copies of segments that the archive has lost.
+const LOST_FOLDER: &str = "lost";
 
 pub(super) struct Evictor<'a> {
     context: &'a ArchiveContext,
@@ -29,6 +32,8 @@ pub(super) struct Evictor<'a> {
     checked: Option<Instant>,
     /// The first frame of the backlog, and since when it has been that.
     waiting: Option<(Index, Instant)>,
+    /// Whether the object of the oldest local segment was missing at the last look.
+    has_lost_object: bool,
     /// Dropped with the task, after which no file may be removed.
     is_running: Arc<()>,
 }
@@ -40,6 +45,7 @@ impl<'a> Evictor<'a> {
             config,
             checked: None,
             waiting: None,
+            has_lost_object: false,
             is_running: Arc::default(),
         }
     }
@@ -71,23 +77,15 @@ impl<'a> Evictor<'a> {
         let oldest = local.first().filter(|oldest| oldest.sealed);
         let archived = oldest.and_then(|oldest| catalog.find(oldest.last));
         if let Some(archived) = archived.filter(|_| self.exceeds_limits(&local)) {
-            match self.ensure_object(&catalog, timeline, archived).await {
-                // The catalog proves that the object was checked. Publishing matters more than a second proof.
-                Err(ArchiveError::Bucket(error))
-                    if error.kind == BucketErrorKind::Unavailable
-                        && self.context.is_disk_short() =>
-                {
-                    for segment in catalog.segments_from(archived.first) {
-                        self.remove_before(segment.end).await?;
-                        if !self.context.is_disk_short() {
-                            break;
-                        }
-                    }
-                    return Err(error.into());
-                }
-                ensured => ensured?,
+            let machine = &self.context.machine;
+            if archived.end <= machine.evictable_end() {
+                return self.evict(&catalog, timeline, archived, &local).await;
             }
-            return self.remove_before(archived.end).await;
+            let is_due = machine.is_snapshot_cheap() || self.context.is_disk_short();
+            if is_due && machine.has_room_for_snapshot() {
+                // After an error the engine has stopped, which `Maintenance` reports.
+                let _ = self.context.raft.trigger().snapshot().await;
+            }
         }
         let interval = self.config.retry_delay_max;
         if self.checked.is_none_or(|at| at.elapsed() >= interval) {
@@ -95,6 +93,77 @@ impl<'a> Evictor<'a> {
             self.checked = Some(Instant::now());
         }
         self.check_progress(&catalog, &local)
+    }
+
+    /// Removes the oldest of the `local` segments if the bucket has its object.
+    async fn evict(
+        &mut self,
+        catalog: &Catalog,
+        timeline: TimelineId,
+        archived: ArchivedSegment,
+        local: &[SegmentInfo],
+    ) -> Result<Step, ArchiveError> {
+        match has_object(self.config, &archived).await {
+            Ok(true) => {}
+            Ok(false) => {
+                self.has_lost_object = true;
+                let repaired = self.repair_object(catalog, timeline, archived).await;
+                if matches!(repaired, Err(ArchiveError::LostObject { .. })) {
+                    self.keep_lost_segments(catalog, local).await?;
+                }
+                repaired?;
+            }
+            // The catalog proves that the object was checked. Publishing matters more than a second proof.
+            Err(ArchiveError::Bucket(error))
+                if error.kind == BucketErrorKind::Unavailable
+                    && !self.has_lost_object
+                    && self.context.is_disk_short() =>
+            {
+                let end = self.context.machine.evictable_end();
+                for segment in catalog.segments_from(archived.first) {
+                    if segment.end > end || !self.context.is_disk_short() {
+                        break;
+                    }
+                    self.remove_before(segment.end).await?;
+                }
+                return Err(error.into());
+            }
+            Err(error) => return Err(error),
+        }
+        self.has_lost_object = false;
+        self.remove_before(archived.end).await
+    }
+
+    /// Links the oldest segments whose objects are lost into a folder that a leader's snapshot does not replace.
+    async fn keep_lost_segments(
+        &self,
+        catalog: &Catalog,
+        local: &[SegmentInfo],
+    ) -> Result<(), ArchiveError> {
+        let folder = self.context.data_dir.join(LOST_FOLDER);
+        for segment in local.iter().filter(|it| it.sealed) {
+            let path = folder.join(segment.path.file_name().unwrap_or_default());
+            if fs::exists(&path) {
+                continue;
+            }
+            match catalog.find(segment.last) {
+                Some(archived) if !has_object(self.config, &archived).await? => {}
+                _ => break,
+            }
+            let (source, folder, link) = (segment.path.clone(), folder.clone(), path.clone());
+            let linked = blocking(move || {
+                fs::create_dir_all(&folder)?;
+                fs::hard_link(&source, &link)?;
+                (folder.ancestors().take(2)).try_for_each(|it| fs::File::open(it)?.sync_all())
+            });
+            linked.await?.map_err(|source| StoreError::Io {
+                action: "link",
+                path: path.clone(),
+                source,
+            })?;
+            tracing::error!(file = %path.display(), "the archive has lost this segment: keep the file until the object is restored");
+        }
+        Ok(())
     }
 
     /// Whether the oldest of the `local` segments should leave the disk.
@@ -108,18 +177,14 @@ impl<'a> Evictor<'a> {
         plan.oldest.is_some() || is_large || context.is_disk_short()
     }
 
-    /// Makes sure that this server's bucket has the object of a local segment. Uploads a lost object again if this
-    /// server produces the same bytes, as it usually does.
-    async fn ensure_object(
+    /// Uploads a lost object again if this server produces the same bytes, as it usually does.
+    async fn repair_object(
         &self,
         catalog: &Catalog,
         timeline: TimelineId,
         archived: ArchivedSegment,
     ) -> Result<(), ArchiveError> {
         let (context, config) = (self.context, self.config);
-        if has_object(config, &archived).await? {
-            return Ok(());
-        }
         if context.catalog().find(archived.first).is_none() {
             // The archive's retention has just removed it.
             return Err(ArchiveError::Interrupted);

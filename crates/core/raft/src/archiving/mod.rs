@@ -22,10 +22,15 @@ mod uploader;
 pub(crate) use self::context::ArchiveContext;
 pub(crate) use self::progress::ArchiveProgress;
 use self::{cleaner::Cleaner, evictor::Evictor, uploader::Uploader};
+use crate::storage::tiers::CACHE_FILE;
 
 /// Runs all tasks of the archive. Never returns.
 pub(crate) async fn run(context: ArchiveContext) {
     let context = &context;
+    if context.config.as_ref().is_none_or(|it| it.cache_bytes == 0) {
+        // An earlier configuration may have left it. Usually it does not exist.
+        let _ = tidings_platform::fs::remove_file(context.data_dir.join(CACHE_FILE));
+    }
     let Some(config) = &context.config else {
         return context.run_without_bucket().await;
     };

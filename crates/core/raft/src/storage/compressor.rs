@@ -23,9 +23,6 @@ const PAUSE_FACTOR: u32 = 3;
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 /// If more segments wait, and their number does not fall, the compressor uses the fast level.
 const BACKLOG_SEGMENTS_MAX: usize = 2;
-/// A state up to this size is saved whenever the compressor needs a snapshot. A larger one waits until the log has grown
-/// by the difference, so that snapshots do not cause most of the writes.
-const SMALL_STATE_BYTES: u64 = 64 << 20;
 
 /// Compresses the older segments of this server's history.
 ///
@@ -126,9 +123,7 @@ impl Compressor {
 
     async fn request_snapshot(&self) {
         let machine = &self.machine;
-        if machine.log.bytes_since_snapshot() + SMALL_STATE_BYTES >= machine.snapshot_bytes()
-            && machine.has_room_for_snapshot()
-        {
+        if machine.is_snapshot_cheap() && machine.has_room_for_snapshot() {
             // After an error the engine has stopped, which `Maintenance` reports.
             let _ = self.raft.trigger().snapshot().await;
         }

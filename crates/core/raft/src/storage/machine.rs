@@ -17,7 +17,7 @@ use openraft::{
     type_config::alias::{SnapshotMetaOf, SnapshotOf},
 };
 use parking_lot::Mutex;
-use tidings_archive::ArchiveReader;
+use tidings_archive::{ArchiveReader, Catalog};
 use tidings_event::{Index, Timestamp};
 use tidings_store::{
     History, HistoryConfig, IncomingError, IncomingSnapshot, PendingSeal, PinnedHistory,
@@ -52,6 +52,10 @@ const SNAPSHOT_OVERHEAD_BYTES: u64 = 1024 * 1024;
 /// Size from which the state of a stopped server is freed in the background. Freeing takes 2 ms for each mebibyte.
 const LARGE_STATE_BYTES: u64 = 16 << 20;
 
+/// A state up to this size is saved whenever compression or eviction needs a snapshot. A larger one waits until the log
+/// has grown by the difference, so that snapshots do not cause most of the writes.
+const SMALL_STATE_BYTES: u64 = 64 << 20;
+
 /// How often the progress of re-applying the log is logged.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -85,6 +89,8 @@ pub(crate) struct MachineShared {
     pub tiers: Tiers,
     pub snapshots: SnapshotStore,
     last_snapshot: Mutex<Option<SavedSnapshot>>,
+    /// The entry that gave the timeline its archive; 0 unless this process has applied it.
+    attached_at: AtomicU64,
     pub log: Log,
     pub fault: Fault,
     pub frames_applied: AtomicU64,
@@ -202,6 +208,7 @@ impl MachineShared {
             partial_snapshot: Mutex::new(PartialSnapshot::new(IncomingSnapshot::new(&data_dir))),
             history_dir,
             data_dir,
+            attached_at: AtomicU64::new(0),
             stops_on_damage: AtomicBool::new(false),
             snapshot_bytes_sent: AtomicU64::new(0),
             snapshot_bytes_received: AtomicU64::new(0),
@@ -255,6 +262,24 @@ impl MachineShared {
         saved.as_ref().map_or(0, |saved| saved.state.bytes())
     }
 
+    /// Whether a snapshot now writes little more than the log has since the last one.
+    pub fn is_snapshot_cheap(&self) -> bool {
+        self.log.bytes_since_snapshot() + SMALL_STATE_BYTES >= self.snapshot_bytes()
+    }
+
+    /// Whether a snapshot up to this entry has the record of the archive, if the timeline has one. A server that
+    /// starts from an earlier snapshot would take missing segments for expired ones.
+    pub fn includes_attachment(&self, last: Option<EntryId>) -> bool {
+        last.is_some_and(|it| it.index >= self.attached_at.load(Ordering::Acquire))
+    }
+
+    /// Archived segments before this frame may leave the disk. A start writes all later frames again.
+    pub fn evictable_end(&self) -> Index {
+        let saved = self.last_snapshot.lock();
+        let saved = (saved.as_ref()).filter(|it| self.includes_attachment(it.head.last));
+        saved.map_or(Index::ZERO, |it| it.head.frame.next())
+    }
+
     /// Checks that the local history has all retained frames that the archive does not have.
     pub fn check_oldest(&self) -> Result<(), StoreError> {
         let (oldest, archived_end) = (self.view.load().oldest, self.tiers.catalog().next_frame());
@@ -275,9 +300,10 @@ impl MachineShared {
         if !is_running() {
             return Ok(0);
         }
-        let before = history.segments().len();
-        history.retain_from(frame)?;
-        Ok(before - history.segments().len())
+        let remove_files = history.evict_before(frame);
+        // Publishing must not wait for the disk.
+        drop(history);
+        remove_files()
     }
 
     /// Replaces the broker by one that continues after `newest`. This ends all subscriptions; subscribers
@@ -568,7 +594,14 @@ impl Machine {
         self.shared.log.record_applied(&entry);
         let outcomes = match entry.payload {
             EntryPayload::Blank => Outcomes(Vec::new()),
-            EntryPayload::Normal(proposal) => Outcomes(self.apply_batch(&proposal.batch)?),
+            EntryPayload::Normal(proposal) => {
+                let was_attached = Catalog::is_attached(&self.shared.view.load());
+                let outcomes = self.apply_batch(&proposal.batch)?;
+                if !was_attached && Catalog::is_attached(&self.shared.view.load()) {
+                    (self.shared.attached_at).store(entry.log_id.index, Ordering::Release);
+                }
+                Outcomes(outcomes)
+            }
             EntryPayload::Membership(members) => {
                 self.members = StoredMembers::new(Some(entry.log_id), members);
                 Outcomes(Vec::new())

@@ -18,7 +18,7 @@ use tidings_timeline::{
 };
 
 /// The file in the data directory that caches parts of objects.
-const CACHE_FILE: &str = "archive-cache";
+pub(crate) const CACHE_FILE: &str = "archive-cache";
 /// The cache leaves this many times the disk's reserve free, so it is emptied before local segments are removed for space.
 const CACHE_RESERVES: u64 = 3;
 

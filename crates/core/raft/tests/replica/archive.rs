@@ -437,12 +437,65 @@ async fn lost_object_is_uploaded_again_or_its_local_copy_stays() {
 
     // This start has no index, so it can reproduce only the first object.
     fixture.archive().local_bytes_max = Some(1);
+    let free = Arc::new(AtomicU64::new(1 << 40));
+    let probed = free.clone();
+    let disk = &mut fixture.server.config.disk;
+    disk.free_space = Some(FreeSpaceProbe::new(move || probed.load(Ordering::SeqCst)));
+    disk.free_reserve = 100 << 20;
     let replica = fixture.server.open().await;
     until_problem(&replica, &names[1]).await;
     assert_eq!(fixture.bucket.object(&names[0]).as_ref(), Some(&lost[0]));
     assert_eq!(status(&replica).local_oldest, Index(4));
+
+    // It stays on a short disk too, while the bucket cannot be asked.
+    let lines = read_from(&replica, 4).unwrap();
+    free.store(150 << 20, Ordering::SeqCst);
+    fixture.bucket.set_away(true);
+    until_problem(&replica, "unavailable").await;
+    tokio::time::sleep(20 * INTERVAL).await;
+    assert_eq!(status(&replica).local_oldest, Index(4));
     fixture.bucket.insert(&names[1], lost[1].clone());
+    fixture.bucket.set_away(false);
     until_local_oldest(&replica, 10).await;
+
+    // A second copy is outside of the history, which a leader's snapshot would replace.
+    let mut kept = std::fs::read_dir(fixture.server.config.data_dir.join("lost")).unwrap();
+    let file = std::fs::read(kept.next().unwrap().unwrap().path()).unwrap();
+    assert!(!file.is_empty() && lines.starts_with(&file) && kept.next().is_none());
+    replica.shutdown().await;
+}
+
+#[tokio::test]
+async fn loss_of_the_only_object_stops_neither_uploads_nor_its_repair() {
+    let mut fixture = Fixture::new();
+    fixture.retain_frames(0);
+    let replica = fixture.server.open().await;
+    add_segments(&replica, 1).await;
+    until_archived(&replica, 1).await;
+    let name = fixture.objects().remove(0);
+    let lost = fixture.bucket.remove(&name);
+    add_segments(&replica, 1).await;
+    until_archived(&replica, 2).await;
+    replica.shutdown().await;
+
+    fixture.archive().local_bytes_max = Some(1);
+    let replica = fixture.server.open().await;
+    until_local_oldest(&replica, 7).await;
+    assert_eq!(fixture.bucket.object(&name), lost);
+    replica.shutdown().await;
+}
+
+#[tokio::test]
+async fn start_after_a_crash_does_not_write_removed_segments_again() {
+    let mut fixture = Fixture::new();
+    fixture.server.config.disk.history_compression = HistoryCompression::None;
+    let replica = fixture.server.open().await;
+    add_segments(&replica, 3).await;
+    until_local_oldest(&replica, 10).await;
+    // Now no segment can be removed a second time.
+    fixture.bucket.set_away(true);
+    let replica = fixture.crash(replica).await;
+    assert_eq!(status(&replica).local_oldest, Index(10));
     replica.shutdown().await;
 }
 

@@ -533,28 +533,40 @@ impl History {
         if !(self.files).with_table(|table| table.sealed.front().is_some_and(is_removed)) {
             return Ok(());
         }
-        // Wait for a compression that is replacing files. Later ones find that their segment is gone.
-        let generation = self.files.generation();
-        let removed_segments = self.files.change_table(|table| {
-            let count = table.sealed.partition_point(is_removed);
-            table.sealed.drain(..count).collect::<Vec<_>>()
+        self.evict_before(oldest)().map(drop)
+    }
+
+    /// As [`History::retain_from`] in two steps. Readers and pins no longer get the segments. The returned function
+    /// removes their files and returns their number; appends can continue meanwhile.
+    pub fn evict_before(
+        &mut self,
+        oldest: Index,
+    ) -> impl FnOnce() -> Result<usize, StoreError> + use<> {
+        let removed: Vec<_> = self.files.change_table(|table| {
+            let count = table.sealed.partition_point(|it| it.next() <= oldest.get());
+            table.sealed.drain(..count).collect()
         });
-        drop(generation);
-        oldest::write(&self.dir, self.files.with_table(SegmentTable::oldest))?;
-        for segment in &removed_segments {
-            if self.pins.defer_removal(segment.first) {
-                // It is pinned: dropping the last pin deletes the files.
-                self.files.drop_cached(segment.first);
-            } else {
-                self.remove_segment(segment.first)?;
+        let (files, pins) = (self.reader(), Arc::clone(&self.pins));
+        move || {
+            // Wait for a compression that is replacing files. Later ones find that their segment is gone.
+            let generation = files.generation();
+            // Another history may own the folder now.
+            if generation.is_none() || removed.is_empty() {
+                return Ok(0);
             }
-            info!(
-                first = segment.first,
-                bytes = segment.bytes,
-                "history segment dropped by retention"
-            );
+            oldest::write(files.dir(), files.with_table(SegmentTable::oldest))?;
+            for segment in &removed {
+                files.drop_cached(segment.first);
+                // If it is pinned, dropping the last pin deletes the files.
+                if !pins.defer_removal(segment.first) {
+                    remove_segment_files(files.dir(), segment.first)?;
+                    disk::sync_dir(files.dir())?;
+                }
+                let (first, bytes) = (segment.first, segment.bytes);
+                info!(first, bytes, "history segment removed from the disk");
+            }
+            Ok(removed.len())
         }
-        Ok(())
     }
 
     /// Removes all frames after `last`, so that they can be applied again. If all frames are newer

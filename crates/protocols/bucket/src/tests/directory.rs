@@ -38,7 +38,7 @@ fn absent_mount_gets_no_files_and_has_lost_no_objects() {
             client.list_folders("").unwrap_err(),
             client.delete("a/b").unwrap_err(),
         ] {
-            assert_eq!(error.kind, BucketErrorKind::Unavailable);
+            assert_eq!(error.kind, BucketErrorKind::NoStorage);
             assert_names(&error, &["may not be mounted", "touch"]);
         }
         assert_eq!(entries(mount_point.path()), 0);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_archive::BucketErrorKind::{Denied, NotFound, Unavailable};
+use tidings_archive::BucketErrorKind::{Denied, NoStorage, NotFound, Unavailable};
 use tidings_archive::{Bucket as _, Operation};
 use tidings_tls::{Authority, NodeRole, Validity};
 use tokio_rustls::rustls::ServerConfig;
@@ -17,7 +17,7 @@ fn rejection_names_the_object_the_cause_and_the_remedy() {
     const MOVED: &str = "301 Moved\r\nx-amz-bucket-region: eu-west-1";
     for (status, code, kind, remedy) in [
         ("404 A", "NoSuchKey", NotFound, "does not exist"),
-        ("404 A", "NoSuchBucket", Unavailable, "create the bucket"),
+        ("404 A", "NoSuchBucket", NoStorage, "create the bucket"),
         ("404 A", "", Unavailable, "is an S3 API"),
         (
             "403 A",

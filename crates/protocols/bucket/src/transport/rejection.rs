@@ -91,7 +91,10 @@ impl Rejection {
     fn remedy(&self) -> (BucketErrorKind, &'static str) {
         const CLOCK: &str = "synchronize the clocks of this machine and of the storage";
         match (self.status.as_u16(), self.code.as_str()) {
-            (_, "NoSuchBucket") => (Unavailable, "create the bucket, or correct archive.url"),
+            (_, "NoSuchBucket") => (
+                BucketErrorKind::NoStorage,
+                "create the bucket, or correct archive.url",
+            ),
             (_, "InvalidAccessKeyId") => (Denied, "correct the ID of the access key"),
             (_, "SignatureDoesNotMatch") => (
                 Denied,

@@ -89,7 +89,9 @@ async fn attempt(
     let connection = link.connection().await?;
     connection.require_version(VERSION_SNAPSHOTS)?;
     // The other server reads archived segments from the archive.
-    let from = machine.tiers.catalog().end().unwrap_or(Index::FIRST);
+    let from = machine.tiers.catalog().end();
+    let from = from.filter(|_| machine.includes_attachment(snapshot.meta.last_log_id));
+    let from = from.unwrap_or(Index::FIRST);
     let pinned = PinnedFiles::new(machine.history.lock().pin_from(from, frame));
     let offer = SnapshotOffer {
         state_bytes: state.bytes(),
