@@ -182,6 +182,7 @@ fn perform(
 
 /// When all events are published: runs each action once more, reads the whole timeline, and searches it in vain.
 pub fn read_everything(day: &Day) -> Result<()> {
+    const SEEDS_MAX: u64 = 100;
     for action in &ACTIONS {
         perform(day, action, Team::Shop, 0, &Query::everything(), 0)?;
     }
@@ -200,7 +201,15 @@ pub fn read_everything(day: &Day) -> Result<()> {
         query,
     };
     day.count("rates", rates::count_first_steps(&visit).context("rates")?);
-    streams::read_everything(day)
+    streams::read_everything(day)?;
+    // A request can rightly select nothing, so each action continues until it has compared an event.
+    for action in &ACTIONS {
+        for seed in (1..=SEEDS_MAX).take_while(|_| day.counted_events(action.name) == 0) {
+            let team = [Team::Shop, Team::Data][seed as usize % 2];
+            perform(day, action, team, 0, &Query::everything(), seed)?;
+        }
+    }
+    Ok(())
 }
 
 /// The actions that have not compared any event. Such a day proves nothing about them.

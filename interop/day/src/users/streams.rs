@@ -150,6 +150,7 @@ pub fn read_everything(day: &Day) -> Result<()> {
         day.count(kind, reader.compare_from(first).with_context(context)?);
         Ok::<(), anyhow::Error>(())
     };
+    read("stream", 0, Team::Shop, None, 1)?;
     read("whole timeline", 0, Team::Platform, None, 1)?;
     read("whole timeline", RELAY, Team::Data, None, 1)?;
     read(

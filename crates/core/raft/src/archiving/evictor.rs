@@ -108,7 +108,7 @@ impl<'a> Evictor<'a> {
             Ok(false) => {
                 self.has_lost_object = true;
                 let repaired = self.repair_object(catalog, timeline, archived).await;
-                if matches!(repaired, Err(ArchiveError::LostObject { .. })) {
+                if !matches!(repaired, Ok(()) | Err(ArchiveError::Interrupted)) {
                     self.keep_lost_segments(catalog, local).await?;
                 }
                 repaired?;
@@ -141,13 +141,14 @@ impl<'a> Evictor<'a> {
         local: &[SegmentInfo],
     ) -> Result<(), ArchiveError> {
         let folder = self.context.data_dir.join(LOST_FOLDER);
-        for segment in local.iter().filter(|it| it.sealed) {
+        for (at, segment) in local.iter().filter(|it| it.sealed).enumerate() {
             let path = folder.join(segment.path.file_name().unwrap_or_default());
             if fs::exists(&path) {
                 continue;
             }
             match catalog.find(segment.last) {
-                Some(archived) if !has_object(self.config, &archived).await? => {}
+                // The caller has found the first object missing.
+                Some(archived) if at == 0 || !has_object(self.config, &archived).await? => {}
                 _ => break,
             }
             let (source, folder, link) = (segment.path.clone(), folder.clone(), path.clone());
