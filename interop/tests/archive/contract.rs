@@ -68,7 +68,7 @@ fn open(
 }
 
 fn check_server(storage: &ObjectStorage) -> Result<()> {
-    use BucketErrorKind::{Denied, NoStorage, Unavailable};
+    use BucketErrorKind::{Denied, NoStorage};
     // Its name begins with the client's prefix, but it belongs to another one.
     storage.put("team/production/a", b"other")?;
     let client = open(storage, "s3://archive/team/prod", &[])?;

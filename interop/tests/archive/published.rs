@@ -112,7 +112,7 @@ impl Published {
 
     /// Checks that a line is the frame with this index, and has the events that were acknowledged.
     pub fn check_line(&self, index: u64, line: &str) -> Result<()> {
-        let context = || format!("expected frame {index}: {line:.300}");
+        let context = || format!("expected frame {index}: {line:.1000}");
         let frame: Frame<'_> = serde_json::from_str(line).with_context(context)?;
         let events = frame.events.iter();
         let digests = events.map(|it| digest(&it.topic, &it.namespace, &it.key, it.payload.get()));

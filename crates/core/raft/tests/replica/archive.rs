@@ -491,6 +491,7 @@ async fn start_after_a_crash_does_not_write_removed_segments_again() {
     fixture.server.config.disk.history_compression = HistoryCompression::None;
     let replica = fixture.server.open().await;
     add_segments(&replica, 3).await;
+    publish_one(&replica, "active").await;
     until_local_oldest(&replica, 10).await;
     // Now no segment can be removed a second time.
     fixture.bucket.set_away(true);

@@ -355,18 +355,21 @@ pub async fn weaker_credential_deletes_nothing_that_it_cannot_read<U: Upstream>(
 
 pub async fn silent_watch_is_reopened_without_a_gap<U: Upstream>() {
     let (upstream, timeline, follower) = followed::<U>(&["a"]).await;
-    upstream.stall();
+    // Only an open watch can fall silent, and a source may open it after its list.
     upstream.put("default", "a", 2);
+    timeline.until_objects::<U>(&[("a", 2)]).await;
+    upstream.stall();
     upstream.put("default", "a", 3);
+    upstream.put("default", "a", 4);
     until("the changes", || {
         let problem = follower.status().read().problem;
         assert_eq!(problem, "", "the watch was not reopened before it failed");
-        timeline.objects::<U>()["a"] == 3
+        timeline.objects::<U>()["a"] == 4
     })
     .await;
     assert!(follower.status().read().streams_ended > 0);
     follower.stop().await;
-    timeline.assert_counts_to::<U>(3).await;
+    timeline.assert_counts_to::<U>(4).await;
     let last = timeline.events().await.pop().unwrap();
     assert!(last["Payload"]["Reconciled"].is_null(), "{last}");
     assert_eq!(timeline.gap_reasons().await, [Value::Null; 0]);
