@@ -1,6 +1,6 @@
 //! Limits how many threads wait for the bucket, and for how long.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 use tidings_timeline::ArchiveFailure;
@@ -14,6 +14,8 @@ const WAIT_MAX: Duration = Duration::from_secs(10);
 /// While the bucket is unreachable, one request at a time finds out whether it is back. The other readers wait for that
 /// request this long, and then get the last failure.
 const WAIT_MAX_WHILE_FAILING: Duration = Duration::from_secs(1);
+/// A failure that no request has confirmed for this long says nothing about the bucket.
+const FAILURE_AGE_MAX: Duration = Duration::from_secs(60);
 
 /// Admits requests to the bucket.
 #[derive(Default)]
@@ -29,11 +31,20 @@ struct Requests {
     has_probe: bool,
     /// Set if the last request has not reached the bucket.
     failure: Option<Failure>,
+    /// From when on `failure` is too old.
+    failure_expiry: Option<Instant>,
 }
 
 impl Requests {
     fn is_full(&self) -> bool {
         self.running >= REQUESTS_MAX || (self.failure.is_some() && self.has_probe)
+    }
+
+    /// Without this, the first readers after an outage would get its failure hours later, if the probe is slow.
+    fn forget_old_failure(&mut self) {
+        if self.running == 0 && self.failure_expiry.is_some_and(|it| it <= Instant::now()) {
+            self.failure = None;
+        }
     }
 }
 
@@ -57,6 +68,7 @@ impl Admission {
         requests.failure = failure
             .filter(|it| it.kind == ArchiveFailure::Unreachable)
             .cloned();
+        requests.failure_expiry = failure.map(|_| Instant::now() + FAILURE_AGE_MAX);
         self.changed.notify_all();
         result
     }
@@ -64,6 +76,7 @@ impl Admission {
     /// Returns whether the request is the probe.
     fn admit(&self) -> Result<bool, Failure> {
         let mut requests = self.requests.lock();
+        requests.forget_old_failure();
         if requests.is_full() {
             let wait = match requests.failure {
                 Some(_) => WAIT_MAX_WHILE_FAILING,
@@ -82,5 +95,20 @@ impl Admission {
         requests.running += 1;
         requests.has_probe |= is_probe;
         Ok(is_probe)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn old_failure_does_not_reach_a_second_reader() {
+        let admission = Admission::default();
+        let away = Failure::new(ArchiveFailure::Unreachable, "it is away");
+        admission.run::<()>(|| Err(away)).unwrap_err();
+        admission.requests.lock().failure_expiry = Some(Instant::now());
+        // The second request begins and ends while the first one runs.
+        admission.run(|| admission.run(|| Ok(()))).unwrap();
     }
 }
