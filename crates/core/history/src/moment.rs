@@ -102,6 +102,10 @@ pub(crate) fn scan_completely(
     })?;
     match is_ended || searched.is_complete {
         true => Ok(is_ended),
+        // Retention has overtaken a scan from the oldest frame.
+        false if searched.oldest > searched.frames.end => Err(MomentError::TooShort {
+            oldest: searched.oldest,
+        }),
         false => Err(MomentError::TimeLimit),
     }
 }

@@ -20,6 +20,7 @@ use self::examples::{Team, event_json, filter_of, frames, grouping, question};
 use self::memory_history::MemoryHistory;
 use super::maintenance::Maintenance;
 use super::{IndexConfig, Indexes, verify_indexes};
+use crate::moment::{MomentError, scan_completely};
 use crate::{CELLS_MAX, Explainer, Grouping, Limit, ObjectQuestion, Order, Past, Question};
 
 /// The number of events by their values and the beginning of their step.
@@ -584,6 +585,24 @@ fn cancelled_question_stops_after_its_first_frame() {
         .count(&search(""), &by(&["key"]), &limit)
         .unwrap();
     assert_eq!(counts.searched.frames, Index(1)..Index(2));
+}
+
+#[test]
+fn scan_that_retention_overtakes_reports_the_oldest_frame() {
+    let history = Arc::new(MemoryHistory::default());
+    for _ in 0..3 {
+        history.push(&[event_json("T", "a", "k", "null")]);
+        history.seal();
+    }
+    let past = Past::new(Arc::clone(&history) as _);
+    let scanned = scan_completely(&past, &search(""), &Limit::none(), |_| {
+        history.remove_segments(2);
+        ControlFlow::Continue(())
+    });
+    assert!(
+        matches!(scanned, Err(MomentError::TooShort { oldest: Index(3) })),
+        "{scanned:?}"
+    );
 }
 
 #[test]
