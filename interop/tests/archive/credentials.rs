@@ -11,7 +11,7 @@ use tidings_interop::{
     ObjectStorage, RunningProgram, StorageProgram, process, tidings, unused_address, unused_ip,
 };
 
-use crate::servers::Client;
+use crate::servers::{Client, wait_patiently};
 
 #[test]
 fn configuration_without_credentials_is_rejected() -> Result<()> {
@@ -56,7 +56,7 @@ fn key_in_variables_reaches_no_script_log_status_or_file() -> Result<()> {
     client.run(&format!("webhook add exec:{} --name a", script.display()))?;
     client.run("publish Test Done --key the-key")?;
     client.seal()?;
-    let status = wait_for("an archived segment", || {
+    let status = wait_patiently("an archived segment", || {
         Ok(Some(client.status()?).filter(|it| it["Archive"]["Segments"].as_u64() >= Some(1)))
     })?;
     let environment = wait_for("the script", || {

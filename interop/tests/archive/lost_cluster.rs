@@ -2,13 +2,12 @@
 
 use anyhow::{Result, ensure};
 use serde_json::json;
-use tidings_interop::cluster::wait_for;
 use tidings_interop::{ObjectStorage, StorageProgram};
 
 use crate::answers::{Past, Replay};
 use crate::objects::{self, PREFIX};
 use crate::receiver::{Behavior, Receiver};
-use crate::servers::{COMPRESS_ALL, CONFIG, NO_SNAPSHOTS, Servers, TOKEN};
+use crate::servers::{COMPRESS_ALL, CONFIG, NO_SNAPSHOTS, Servers, TOKEN, wait_patiently};
 
 const WEBHOOK_SECRET: &str = "the-bearer-token-of-a-webhook";
 
@@ -59,7 +58,7 @@ fn lost_cluster_starts_from_the_bucket_and_new_servers_copy_nothing() -> Result<
     past.published.add_segment(first)?;
     let archived = past.published.add_segment(first)?;
     servers.await_archive("Newest", archived)?;
-    wait_for("a snapshot, which compression causes", || {
+    wait_patiently("a snapshot, which compression causes", || {
         let compressed = first.metric("tidings_history_compressed_segments")?;
         Ok((compressed >= 2.0).then_some(()))
     })?;

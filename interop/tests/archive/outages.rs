@@ -5,13 +5,13 @@ use std::thread;
 use anyhow::{Result, anyhow, ensure};
 use jiff::Timestamp;
 use tidings_generator::rfc3339;
-use tidings_interop::cluster::{wait_for, wait_within};
+use tidings_interop::cluster::wait_for;
 use tidings_interop::{ObjectStorage, StorageProgram};
 
 use crate::objects::{self, PREFIX};
 use crate::proxy::{Proxy, Speed, UploadStep};
 use crate::published::{Published, TIMES};
-use crate::servers::{CONFIG, Client, KEEP_NOTHING, Servers, UPLOAD_TIMEOUT};
+use crate::servers::{CONFIG, Client, KEEP_NOTHING, Servers, wait_patiently};
 
 /// More than the questions that a server runs at once.
 const OLD_READERS: usize = 12;
@@ -88,7 +88,7 @@ fn slow_store_delays_only_uploads_and_old_reads() -> Result<()> {
     let (client, proxy, mut published) = (site.servers.client(0), &site.proxy, site.published);
     let (old_count, old_events) = (&count_of_lines(site.archived + 1), published.events());
     let count_old_events = || {
-        wait_within(UPLOAD_TIMEOUT, "a count of archived events", || {
+        wait_patiently("a count of archived events", || {
             // A reader may be asked to retry, but never gets a shorter answer.
             let response = client.send("GET", &format!("{old_count}&timeout=5m"), "")?;
             let is_answer = response.status != 503;
@@ -162,6 +162,7 @@ fn store_that_is_killed_during_an_upload_leaves_a_visible_backlog() -> Result<()
 
     site.store.restart()?;
     site.servers.await_archive("LocalOldest", sealed + 1)?;
+    objects::await_readable(&site.store)?;
     published.check_stream(client, 1)?;
     site.servers.await_status("a working archive", |status| {
         status["Archive"]["State"] == "ok" && status["Archive"]["BacklogSegments"] == 0

@@ -2,12 +2,11 @@
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
-use tidings_interop::cluster::wait_for;
 use tidings_interop::{Agent, AgentOptions, ObjectStorage, StorageProgram};
 
 use crate::answers::{Past, Replay};
 use crate::objects::{self, PREFIX};
-use crate::servers::{COMPRESS_ALL, CONFIG, Client, NO_SNAPSHOTS, Servers};
+use crate::servers::{COMPRESS_ALL, CONFIG, Client, NO_SNAPSHOTS, Servers, wait_patiently};
 
 /// Counters of the bytes that a server has read from each tier.
 const READ_BYTES: [&str; 3] = [
@@ -46,7 +45,7 @@ fn answers_stay_the_same_when_segments_are_compressed_and_archived() -> Result<(
     }
     servers.await_archive("LocalOldest", past.sealed[2] + 1)?;
     for client in servers.clients() {
-        wait_for("two compressed segments", || {
+        wait_patiently("two compressed segments", || {
             let compressed = client.metric("tidings_history_compressed_segments")?;
             Ok((compressed == 2.0).then_some(()))
         })?;

@@ -35,8 +35,8 @@ pub const KEEP_NOTHING: &str = "local_bytes = \"1B\"\nsnapshot_interval = \"off\
 
 /// An upload waits for its segment's index, which a thread of low priority builds. On a busy machine, that is slow.
 pub const UPLOAD_TIMEOUT: Duration = Duration::from_secs(360);
-/// Pause after a status that does not meet a condition. Frequent requests would take the processor from the indexer.
-const STATUS_INTERVAL: Duration = Duration::from_millis(200);
+/// Pause after a check of a condition that is not met. Frequent requests would take the processor from the indexer.
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 pub struct Servers {
     pub agents: Vec<Agent>,
@@ -47,6 +47,17 @@ pub struct Servers {
 pub struct Client<'a> {
     pub address: SocketAddr,
     pub token: &'a str,
+}
+
+/// Waits for the result of work in the background, such as an upload, with few checks and a long time limit.
+pub fn wait_patiently<T>(what: &str, mut check: impl FnMut() -> Result<Option<T>>) -> Result<T> {
+    wait_within(UPLOAD_TIMEOUT, what, || {
+        let value = check()?;
+        if value.is_none() {
+            sleep(CHECK_INTERVAL);
+        }
+        Ok(value)
+    })
 }
 
 // === impl Servers ===
@@ -122,13 +133,9 @@ impl Servers {
     pub fn await_status(&self, what: &str, condition: impl Fn(&Value) -> bool) -> Result<()> {
         for (agent, client) in self.agents.iter().zip(self.clients()) {
             let mut status = Value::Null;
-            let reached = wait_within(UPLOAD_TIMEOUT, what, || {
+            let reached = wait_patiently(what, || {
                 status = client.status()?;
-                let is_reached = condition(&status);
-                if !is_reached {
-                    sleep(STATUS_INTERVAL);
-                }
-                Ok(is_reached.then_some(()))
+                Ok(condition(&status).then_some(()))
             });
             reached.with_context(|| format!("{status}\n{}", agent.log_tail()))?;
         }

@@ -1,13 +1,12 @@
 //! `kill -9` of the leader at each step of an upload.
 
 use anyhow::{Result, ensure};
-use tidings_interop::cluster::wait_within;
 use tidings_interop::{ObjectStorage, StorageProgram};
 
 use crate::objects::{self, PREFIX};
 use crate::proxy::{Proxy, UploadStep};
 use crate::published::Published;
-use crate::servers::{COMPRESS_ALL, CONFIG, KEEP_NOTHING, Servers, UPLOAD_TIMEOUT};
+use crate::servers::{COMPRESS_ALL, CONFIG, KEEP_NOTHING, Servers, wait_patiently};
 
 #[test]
 fn g2_leaders_that_are_killed_during_uploads_to_seaweedfs_lose_nothing() -> Result<()> {
@@ -46,7 +45,7 @@ fn kill_leaders(program: StorageProgram) -> Result<()> {
 
         let survivor = servers.client((leader + 1) % 3);
         let what = format!("the next leader's upload after {step:?}");
-        wait_within(UPLOAD_TIMEOUT, &what, || {
+        wait_patiently(&what, || {
             let newest = survivor.status()?["Archive"]["Newest"].as_u64();
             Ok((newest == Some(sealed)).then_some(()))
         })?;
@@ -65,7 +64,7 @@ fn kill_leaders(program: StorageProgram) -> Result<()> {
         published.check_page(&page.text())?;
     }
     servers.client(0).run("verify --cluster")?;
-    wait_within(UPLOAD_TIMEOUT, "one object for each segment", || {
+    wait_patiently("one object for each segment", || {
         Ok((objects::segments(&store)?.len() == UploadStep::ALL.len()).then_some(()))
     })?;
     objects::check_frames(&store, &published, archived)
