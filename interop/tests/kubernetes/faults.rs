@@ -132,7 +132,10 @@ pub fn next_leader_stores_each_change_once(cluster: &mut FollowedCluster) -> Res
     let last = (CHANGES - 1).to_string();
     let step_of = |event: &Value| event["Payload"]["Object"]["metadata"]["labels"]["step"].clone();
     timeline.await_event("KubeConfigMap:handed-over", |it| step_of(it) == last)?;
-    timeline.await_type(&format!("KubeEvent:handover-{last}"), "Unhealthy")?;
+    // If the next leader has to list the Events, they arrive in the order of their names.
+    for step in 0..CHANGES {
+        timeline.await_type(&format!("KubeEvent:handover-{step}"), "Unhealthy")?;
+    }
     let changes = timeline.events("topic=KubeConfigMap:handed-over")?;
     let steps: Vec<_> = changes[1..].iter().map(step_of).collect();
     let expected: Vec<_> = (0..CHANGES).map(|it| json!(it.to_string())).collect();

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use crate::followed::{DEPLOYMENTS, FollowedCluster, deployment};
 use crate::kubelet::NODE;
+use crate::waiting::wait_until;
 
 fn image_of(event: &Value) -> &Value {
     &event["Payload"]["Object"]["spec"]["template"]["spec"]["containers"][0]["image"]
@@ -38,6 +39,11 @@ pub fn rollout_is_one_subscription_and_names_the_image(
         "{diff}"
     );
 
+    // The watch of Pods can be behind that of Deployments, and the last Pod is created after the first is deleted.
+    wait_until("the Pods of both versions", || {
+        let pods = timeline.types("KubePod:deployment/web")?;
+        Ok(pods.iter().filter(|it| *it == "Created").count() >= 4)
+    })?;
     timeline.await_type("KubePod:deployment/web", "Deleted")?;
     // The scheduler's Event is about a Pod, and names no owner.
     timeline.await_type("KubeEvent:deployment/web", "Scheduled")?;

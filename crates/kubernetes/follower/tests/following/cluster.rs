@@ -184,6 +184,18 @@ pub async fn assert_outline(timeline: &Timeline, expected: &[&str]) -> Vec<Value
     events
 }
 
+/// Waits until the stored cursor has a position with this version.
+pub async fn until_position(timeline: &Timeline, version: u64) {
+    let field = format!(r#""Version":"{version}""#);
+    until(&field, || {
+        let state = timeline.replica.state();
+        state
+            .record("kubernetes/cursor")
+            .is_some_and(|it| String::from_utf8_lossy(&it.value).contains(&field))
+    })
+    .await;
+}
+
 /// Waits until the problem in the status contains this text, and returns it.
 pub async fn until_problem(follower: &FollowerTask, text: &str) -> String {
     let mut problem = String::new();

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::cluster::{
     Cluster, assert_outline, event, notice, object, outline, until_event, until_healthy,
-    until_problem,
+    until_position, until_problem,
 };
 use crate::suite::{NEVER, Upstream as _, until};
 
@@ -33,7 +33,9 @@ async fn position_in_the_future_is_noticed_and_is_one_gap() {
 
 #[tokio::test]
 async fn recreated_cluster_is_noticed_although_its_versions_are_higher() {
-    let (cluster, timeline) = Cluster::with_kinds(&["pods"]).await;
+    let (mut cluster, timeline) = Cluster::with_kinds(&["pods"]).await;
+    // The cluster must not be replaced between the check of its identity and the request for the next watch.
+    cluster.config.watch_timeout = NEVER;
     cluster.put("shop", "old", 1);
     let follower = cluster.follow(&timeline, 1).await;
     until_event(&timeline, "Listed old").await;
@@ -99,6 +101,8 @@ async fn role_in_one_namespace_suffices() {
     let follower = cluster.follow(&timeline, 8).await;
     cluster.put("team", "db", 1);
     cluster.put("shop", "web", 1);
+    // Watches have no common order, and an Event waits only briefly for its Pod.
+    until_event(&timeline, "Created web").await;
     cluster.server.put(&event("Started", "web", 1));
     assert_outline(&timeline, &["Created web", "Started web"]).await;
     assert_eq!(follower.status().read().problem, "");
@@ -188,13 +192,7 @@ async fn bookmark_moves_the_position_so_that_no_list_is_needed() {
     let follower = cluster.follow(&timeline, 1).await;
     let bookmark = r#"{"type":"BOOKMARK","object":{"metadata":{"resourceVersion":"$VERSION"},"spec":{"containers":null}}}"#;
     cluster.server.script(|it| it.send_line("Pod", bookmark));
-    until("the bookmark", || {
-        let state = timeline.replica.state();
-        state
-            .record("kubernetes/cursor")
-            .is_some_and(|it| String::from_utf8_lossy(&it.value).contains(r#""Version":"2""#))
-    })
-    .await;
+    until_position(&timeline, 2).await;
     follower.stop().await;
     cluster.forget_changes();
     let _follower = cluster.follow(&timeline, 1).await;
@@ -215,7 +213,9 @@ async fn unreachable_api_server_is_a_problem() {
 /// `deploy/monitoring/alerts.yml` uses these names.
 #[tokio::test]
 async fn metrics_show_problems_gaps_and_skipped_objects() {
-    let (cluster, timeline) = Cluster::with_kinds(&["pods"]).await;
+    let (mut cluster, timeline) = Cluster::with_kinds(&["pods"]).await;
+    // An invalid line has no version, so each further watch would receive and count it again.
+    cluster.config.watch_timeout = NEVER;
     let instances = cluster.instances(NEVER);
     let _follower = timeline.follow(&instances).await;
     let is_one = |name: &str| {
@@ -235,5 +235,6 @@ async fn metrics_show_problems_gaps_and_skipped_objects() {
     cluster
         .server
         .script(|it| it.forbidden_kinds.insert("Pod".to_owned()));
+    cluster.server.script(|it| it.close_watches());
     until("the problem", || is_one("tidings_kubernetes_problem")).await;
 }

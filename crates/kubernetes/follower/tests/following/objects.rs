@@ -4,7 +4,8 @@ use serde_json::{Value, json};
 use tidings_kubernetes_follower::KubernetesConfig;
 
 use crate::cluster::{
-    Cluster, assert_outline, event, object, owned, until_event, until_healthy, until_problem,
+    Cluster, assert_outline, event, object, owned, until_event, until_healthy, until_position,
+    until_problem,
 };
 use crate::suite::{NEVER, Timeline, Upstream as _, until};
 
@@ -223,6 +224,8 @@ async fn hidden_values_have_the_same_digest_under_the_next_leader() {
     cluster.expire_positions();
     let _follower = cluster.start_follower(&timeline);
     until("a second list", || cluster.lists_of("Secret") == 2).await;
+    // Until then, a late proposal of the previous leader can make this one start over, and list the change.
+    until_position(&timeline, cluster.server.script(|it| it.revision())).await;
     secret["data"]["password"] = "c2Vjb25k".into();
     cluster.server.put(&secret);
     let events = assert_outline(&timeline, &["Listed db", "Changed db"]).await;
