@@ -55,6 +55,8 @@ fn assert_succeeded(output: &Output) {
 fn run_browser_tests(file: &str) -> Result<()> {
     let _turn = BROWSER.lock().unwrap_or_else(PoisonError::into_inner);
     let agent = Agent::start_with(AgentOptions {
+        // The results of deliveries must not depend on the speed of the disk.
+        config: "[inboxes]\nanswer_within = \"60s\"\n".to_owned(),
         // A pool with one member, so that the page has one to show.
         arguments: ["--gossip", "127.0.0.1:0", "--serf-rpc", "off"]
             .map(str::to_owned)

@@ -19,7 +19,7 @@ receivers: [{ name: team }]
 ";
 
 /// Each target that Prometheus cannot scrape is an alert, and the test adds and removes targets. The annotation changes
-/// in each repeat.
+/// each time that Prometheus sends the alert.
 const RULES: &str = r#"
 groups:
   - name: test
@@ -175,7 +175,8 @@ fn fire_and_resolve(folder: &Path) -> Result<()> {
         "--config.file=alertmanager.yml --storage.path=silences --cluster.listen-address= --web.listen-address={alertmanager}"
     );
     let _alertmanager = Daemon::start("TIDINGS_PROMETHEUS_ALERTMANAGER", folder, &arguments)?;
-    let arguments = "--config.file=prometheus.yml --storage.tsdb.path=series --rules.alert.resend-delay=1s \
+    // Alertmanager resolves an alert that Prometheus has not sent again within four times the delay.
+    let arguments = "--config.file=prometheus.yml --storage.tsdb.path=series --rules.alert.resend-delay=3s \
         --web.listen-address=127.0.0.1:0 --web.external-url=http://prometheus.test";
     let _prometheus = Daemon::start("TIDINGS_PROMETHEUS", folder, arguments)?;
     await_firing(&cluster.relays[0], &["web-1"])?;

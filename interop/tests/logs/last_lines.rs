@@ -174,10 +174,12 @@ fn last_lines_reach_timeline_and_chat_once_and_only_with_the_setting() -> Result
     await_both_runs(&embedding, "first")?;
     let events = await_both_runs(&server, "first")?;
     let allocation = events[1]["Key"].as_str().context("no key")?;
-    assert_eq!(
-        nomad.get(&format!("/v1/allocation/{allocation}"))?["ClientStatus"],
-        "failed"
-    );
+    // The node can report the task's last event before the allocation's status.
+    eventually(|| {
+        let listed = nomad.get(&format!("/v1/allocation/{allocation}"))?;
+        ensure!(listed["ClientStatus"] == "failed", "{listed}");
+        Ok(())
+    })?;
     nomad.wait_until("the deletion of the logs", |it| {
         !it.alloc_dir().join(allocation).exists()
     })?;

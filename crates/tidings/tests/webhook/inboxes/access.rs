@@ -7,6 +7,7 @@ use serde_json::Value;
 use super::outages::relay;
 use super::sender::{
     MAPPING, add, deliver, events, file, json_of, names, request, result, wait_for_empty_spool,
+    with_current_keys,
 };
 use crate::real_agent::{Agent, describe, eventually};
 
@@ -93,7 +94,8 @@ fn team_owns_its_inbox_which_publishes_with_its_rights_also_through_a_relay() {
     let listed = json_of(&agent, &["inbox", "list", "--token", &bank]);
     assert_eq!(listed["Inboxes"].as_array().unwrap().len(), 1);
     // The relay gets no key of a namespace in which it may not publish.
-    assert_eq!(deliver(&agent.address, "other", &other, "{}").0, 404);
+    let unknown = with_current_keys(|| deliver(&agent.address, "other", &other, "{}"));
+    assert_eq!(unknown.0, 404);
 
     let send = |topic: &str, name: &str| {
         let body = format!(r#"{{"topic":"{topic}","name":"{name}"}}"#);

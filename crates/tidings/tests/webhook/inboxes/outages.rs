@@ -6,7 +6,7 @@ use std::thread;
 
 use super::sender::{
     HMAC, MAPPING, add, deliver, file, is_in_files, json_of, metric, names, notification, result,
-    signed, wait_for_empty_spool,
+    signed, wait_for_empty_spool, with_current_keys,
 };
 use crate::real_agent::cluster::Cluster;
 use crate::real_agent::{Agent, eventually};
@@ -35,6 +35,10 @@ fn killed_leader_fails_no_request_and_repeats_no_event() {
         "in",
         &[&HMAC[..], &["--mapping", &mapping]].concat(),
     );
+    // A server needs the leader until it knows the inbox. Then it opens its spool.
+    for server in &cluster.servers {
+        wait_for_empty_spool(server, "");
+    }
     let leader = cluster.leader();
     let mut leader = cluster.servers.remove(leader);
     let (sent, stop) = (AtomicUsize::new(0), AtomicBool::new(false));
@@ -170,7 +174,9 @@ fn relay_with_a_full_spool_answers_503_and_one_without_inboxes_gets_no_keys() {
     let start = |name, variable| relay(&dir.path().join(name), &server.address, &[variable]);
     let small = start("small", ("TIDINGS_SPOOL_BYTES_MAX", "4MiB"));
     let disabled = start("disabled", ("TIDINGS_INBOXES_ENABLED", "false"));
-    result(deliver(&small.address, "in", &secret, "first"));
+    small.wait_until_ready();
+    let first = with_current_keys(|| deliver(&small.address, "in", &secret, "first"));
+    result(first);
     assert_eq!(deliver(&disabled.address, "in", &secret, "first").0, 404);
     assert!(!disabled.data_dir().join("inboxes").exists());
 
@@ -207,8 +213,10 @@ fn relay_authenticates_and_keeps_deliveries_without_servers_also_after_a_crash()
             &notification(&[("Down", is_firing)]),
         ))
     };
-    send(&agent, &backup("before"));
-    assert_eq!(signed(&agent.address, "in", "wrong", &[], b"{}").0, 401);
+    let before = with_current_keys(|| signed(&agent.address, "in", secret, &[], &backup("before")));
+    result(before);
+    let forged = with_current_keys(|| signed(&agent.address, "in", "wrong", &[], b"{}"));
+    assert_eq!(forged.0, 401);
     eventually("the relay's refusal to be listed", || {
         let last = json_of(&server, &["inbox", "deliveries", "in"]);
         let newest = &last["Deliveries"][0];

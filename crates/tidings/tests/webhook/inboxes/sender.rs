@@ -3,6 +3,7 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
@@ -67,6 +68,17 @@ pub fn signed(
     );
     let headers = [headers, &[("X-Signature", &*signature)]].concat();
     request(address, &format!("POST /v1/inbox/{inbox}"), &headers, body)
+}
+
+/// Sends a request for which a relay must first fetch the keys and sync them to its disk. The relay answers 503 if that
+/// takes two seconds. Only then is the request repeated.
+pub fn with_current_keys(send: impl Fn() -> (u16, Value)) -> (u16, Value) {
+    eventually("the relay to have the keys", || {
+        let began = Instant::now();
+        let response = send();
+        let is_late = response.0 == 503 && began.elapsed() >= Duration::from_secs(2);
+        (!is_late).then_some(response)
+    })
 }
 
 /// The result of a delivery that must be accepted.
