@@ -3,6 +3,15 @@
 use std::process::{Command, Stdio};
 use std::thread::{self, JoinHandle};
 
+/// Which share of the processors a build gets.
+#[derive(Clone, Copy)]
+pub enum Priority {
+    /// For a build that the next step waits for.
+    Normal,
+    /// Only what other builds and the tests leave.
+    Lowest,
+}
+
 /// Builds during a step that mostly waits, such as downloads or the tests.
 ///
 /// It prints nothing: the step that needs a build runs cargo again, which reports errors.
@@ -13,12 +22,12 @@ pub struct BackgroundBuild {
 // === impl BackgroundBuild ===
 
 impl BackgroundBuild {
-    /// Run these commands one after the other, with the lowest priority, so that they delay no test.
-    pub fn start(commands: Vec<Command>) -> Self {
+    /// Run these commands one after the other.
+    pub fn start(priority: Priority, commands: Vec<Command>) -> Self {
         let thread = thread::spawn(move || {
             for command in commands {
                 // A failure appears in the step that needs the build.
-                let _ = with_lowest_priority(&command).status();
+                let _ = with_priority(priority, &command).status();
             }
         });
         Self { thread }
@@ -30,9 +39,13 @@ impl BackgroundBuild {
     }
 }
 
-fn with_lowest_priority(command: &Command) -> Command {
+fn with_priority(priority: Priority, command: &Command) -> Command {
+    let niceness = match priority {
+        Priority::Normal => "0",
+        Priority::Lowest => "19",
+    };
     let mut nice = Command::new("nice");
-    nice.args(["-n", "19"]).arg(command.get_program());
+    nice.args(["-n", niceness]).arg(command.get_program());
     nice.args(command.get_args());
     nice.stdin(Stdio::null())
         .stdout(Stdio::null())
@@ -62,7 +75,7 @@ mod tests {
             .env("A", "b")
             .env_remove("HOME")
             .current_dir(&folder);
-        let output = with_lowest_priority(&command)
+        let output = with_priority(Priority::Lowest, &command)
             .stdout(Stdio::piped())
             .output()
             .unwrap();

@@ -5,6 +5,7 @@ use std::process::{Command, ExitCode};
 
 use anyhow::{Context, Result};
 
+use crate::background_build::{BackgroundBuild, Priority};
 use crate::commands::{output, run, succeeds};
 use crate::debian::find_packaged;
 use crate::go::{find_go, install_go_program};
@@ -63,15 +64,24 @@ fn rust(workspace: &Workspace, steps: &mut Steps) {
         let mut format = workspace.cargo(["fmt", "--all", "--check"]);
         steps.run(name, format.current_dir(workspace.path(folder)));
     }
+    // It uses the processor that the last crates of the workspace leave idle.
+    let simulation = BackgroundBuild::start(Priority::Lowest, vec![simulation_clippy(workspace)]);
     // In the profile of the tests, whose build scripts and macros are compiled already.
     let clippy = "clippy --profile bench --workspace --all-targets --quiet -- -D warnings";
     steps.run("clippy", &mut workspace.cargo(clippy.split(' ')));
-    let mut clippy = simulation::cargo(workspace, "clippy");
-    clippy.args("--all-targets --quiet -- -D warnings".split(' '));
-    steps.run("clippy: simulation", &mut clippy);
     let rustdoc = "doc --profile bench --workspace --no-deps --document-private-items --quiet";
     let mut rustdoc = workspace.cargo(rustdoc.split(' '));
     steps.run("rustdoc", rustdoc.env("RUSTDOCFLAGS", "-D warnings"));
+    steps.attempt("clippy: simulation", || {
+        simulation.finish();
+        run(&mut simulation_clippy(workspace))
+    });
+}
+
+fn simulation_clippy(workspace: &Workspace) -> Command {
+    let mut clippy = simulation::cargo(workspace, "clippy");
+    clippy.args("--all-targets --quiet -- -D warnings".split(' '));
+    clippy
 }
 
 fn cargo_deny(workspace: &Workspace, steps: &mut Steps) {

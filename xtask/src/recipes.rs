@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 
-use crate::background_build::BackgroundBuild;
+use crate::background_build::{BackgroundBuild, Priority};
 use crate::commands;
 use crate::instructions;
 use crate::simulation;
@@ -62,7 +62,10 @@ pub fn test(workspace: &Workspace) -> ExitCode {
     // Tests do not build the programs that only other packages' tests start.
     let build =
         || workspace.cargo("build --quiet --profile bench --workspace --bins --tests".split(' '));
-    let early_build = BackgroundBuild::start(vec![optimised_build(workspace), build()]);
+    let early_build =
+        BackgroundBuild::start(Priority::Normal, vec![optimised_build(workspace), build()]);
+    let separate_builds =
+        separate_builds(workspace).map(|it| BackgroundBuild::start(Priority::Lowest, it));
     let tools = install_tools(workspace, &mut steps);
     steps.attempt("optimised build", || {
         early_build.finish();
@@ -83,15 +86,16 @@ pub fn test(workspace: &Workspace) -> ExitCode {
         Ok(programs)
     });
     if let Some(programs) = programs {
-        let separate_builds = BackgroundBuild::start(separate_builds(workspace));
         steps.test_programs("tests", programs, TEST_PROGRAM_LIMIT);
-        steps.attempt("rest of the other builds", || {
-            separate_builds.finish();
-            Ok(())
-        });
     } else {
         steps.fail("tests", "the build failed, see above");
     }
+    steps.attempt("rest of the other builds", || {
+        separate_builds
+            .into_iter()
+            .for_each(BackgroundBuild::finish);
+        Ok(())
+    });
     // Its feature changes a type that the other tests use.
     let first_client = "--features tidings-event/without-publisher --test released_92a82fe";
     steps.test(
@@ -123,19 +127,18 @@ pub fn test(workspace: &Workspace) -> ExitCode {
     steps.finish()
 }
 
-/// The builds of the steps after the tests, each in a target directory of its own.
-fn separate_builds(workspace: &Workspace) -> Vec<Command> {
+/// The builds of the steps after the tests, each in a target directory of its own. They are two sequences, because the
+/// last crates of a build use only one processor.
+fn separate_builds(workspace: &Workspace) -> [Vec<Command>; 2] {
     let mut vrl = vrl_tests(workspace);
     vrl.arg("--no-run");
     let mut simulation_tests = simulation::cargo(workspace, "test");
     simulation_tests.args(["--quiet", "--no-run"]);
     let mut simulation = simulation::cargo(workspace, "build");
     simulation.arg("--quiet");
-    vec![
-        vrl,
-        simulation_tests,
-        simulation,
-        loom(workspace, &["--no-run"]),
+    [
+        vec![simulation_tests, simulation],
+        vec![vrl, loom(workspace, &["--no-run"])],
     ]
 }
 
@@ -337,12 +340,13 @@ pub fn run(workspace: &Workspace, arguments: &[String]) -> Result<ExitCode> {
 
 /// The memory ring, explored under every order of its atomic operations.
 fn loom(workspace: &Workspace, arguments: &[&str]) -> Command {
-    let mut command = workspace.cargo("test --package tidings-timeline --release --lib".split(' '));
+    let mut command = workspace.cargo("test --package tidings-timeline --lib".split(' '));
     command
         .args(arguments)
         .env("RUSTFLAGS", "--cfg tidings_loom")
         // Flags change every crate: a folder of its own keeps the ordinary build warm.
         .env("CARGO_TARGET_DIR", workspace.target("loom"))
+        .env("CARGO_PROFILE_DEV_DEBUG", "false")
         .env("LOOM_MAX_PREEMPTIONS", "3");
     command
 }

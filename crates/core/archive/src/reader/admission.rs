@@ -1,8 +1,9 @@
 //! Limits how many threads wait for the bucket, and for how long.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
+use tidings_platform::Instant;
 use tidings_timeline::ArchiveFailure;
 
 use super::failure::Failure;
