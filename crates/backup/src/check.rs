@@ -87,7 +87,7 @@ pub async fn check_timeline(
             }
             // The leader has deleted it meanwhile.
             Err(BackupError::Bucket(error)) if error.is_lost_object() => continue,
-            Err(BackupError::Snapshot { source, .. }) => error_chain(&source),
+            Err(BackupError::Snapshot { source, .. }) => error_chain(&*source),
             Err(BackupError::MisnamedSnapshot { .. }) => "it does not match its name".to_owned(),
             Err(error) => return Err(error),
         };

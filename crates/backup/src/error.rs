@@ -20,7 +20,7 @@ pub enum BackupError {
     Key(#[from] KeyError),
     /// The state cannot be serialized, or the data directory cannot be written.
     #[error(transparent)]
-    File(#[from] SnapshotFileError),
+    File(Box<SnapshotFileError>),
     /// The timeline has not accepted a command.
     #[error(transparent)]
     Propose(#[from] ProposeError),
@@ -79,7 +79,7 @@ pub enum BackupError {
         object: String,
         /// The reason.
         #[source]
-        source: SnapshotFileError,
+        source: Box<SnapshotFileError>,
     },
     /// The snapshot was copied or renamed.
     #[error("{object} has the state of another timeline or frame than its name says")]
@@ -104,6 +104,12 @@ pub enum BackupError {
     /// A thread has panicked, or the program is stopping.
     #[error("the work was interrupted")]
     Interrupted(#[from] tokio::task::JoinError),
+}
+
+impl From<SnapshotFileError> for BackupError {
+    fn from(error: SnapshotFileError) -> Self {
+        BackupError::File(Box::new(error))
+    }
 }
 
 /// Runs requests to a bucket on a thread that may block.

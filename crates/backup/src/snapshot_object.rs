@@ -86,7 +86,10 @@ pub(crate) async fn download(
         Err(error) => Err(SnapshotFileError::Read(error)),
     };
     match read {
-        Err(source) => Err(BackupError::Snapshot { object, source }),
+        Err(source) => Err(BackupError::Snapshot {
+            object,
+            source: Box::new(source),
+        }),
         Ok(state) => {
             let view = state.machine.view();
             match (view.timeline, view.index) == (Some(name.timeline), name.frame) {

@@ -110,8 +110,9 @@ fn questions(published: &Published, sealed: &[u64]) -> Result<Vec<(String, Strin
     let (job, first_version) = (job_name(busiest), versions_of(busiest)[0]);
     ensure!(first_version < sealed[2], "{job} has no old version");
     let allocation_before = |end: u64| {
-        let allocations = of_shop().filter(|(at, it)| it.topic == Topic::Allocation && *at < end);
-        let last = allocations.last().map(|(index, _)| index);
+        let mut allocations =
+            of_shop().filter(|(at, it)| it.topic == Topic::Allocation && *at < end);
+        let last = allocations.next_back().map(|(index, _)| index);
         last.context("there is no allocation")
     };
     let newest = published.newest();

@@ -147,7 +147,8 @@ fn check_replacement(bucket: &dyn Bucket) -> Result<()> {
     let versions = [1, 2, 3, 4].map(|byte| Bytes::from(vec![byte; 200_000 * usize::from(byte)]));
     thread::scope(|scope| {
         let puts = (versions.each_ref()).map(|it| scope.spawn(|| bucket.put("same", it.clone())));
-        puts.into_iter().try_for_each(|put| put.join().unwrap())
+        puts.into_iter()
+            .try_for_each(|put| put.join().expect("no panic"))
     })?;
     ensure!(versions.contains(&bucket.get("same")?), "it is a mixture");
     Ok(bucket.delete("same")?)
@@ -161,7 +162,8 @@ fn check_lists(bucket: &dyn Bucket) -> Result<()> {
         let put = |name: &String| bucket.put(name, name.clone().into());
         let parts = names.chunks(MANY / 8);
         let puts = Vec::from_iter(parts.map(|it| scope.spawn(move || it.iter().try_for_each(put))));
-        puts.into_iter().try_for_each(|put| put.join().unwrap())
+        puts.into_iter()
+            .try_for_each(|put| put.join().expect("no panic"))
     })?;
     names.sort();
     for folder in ["", "l/", "l/day=0/", "absent/"] {

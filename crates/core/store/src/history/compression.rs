@@ -48,7 +48,7 @@ pub struct SegmentCompression {
 
 enum Phase {
     Writing(Box<SegmentExport>, File),
-    Checking(CompressedSegment, Verification),
+    Checking(Box<CompressedSegment>, Verification),
     Ended,
 }
 
@@ -131,7 +131,7 @@ impl SegmentCompression {
                         CompressedSegment::open_file(temporary, first, self.files.cache())?;
                     let check =
                         Verification::begin(&written, false).map_err(|it| it.in_file(temporary))?;
-                    Phase::Checking(written, check)
+                    Phase::Checking(Box::new(written), check)
                 }
             }
             Phase::Checking(written, mut check) => {
