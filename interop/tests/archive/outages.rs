@@ -6,7 +6,7 @@ use anyhow::{Result, anyhow, ensure};
 use jiff::Timestamp;
 use tidings_generator::rfc3339;
 use tidings_interop::cluster::wait_for;
-use tidings_interop::{ObjectStorage, StorageProgram};
+use tidings_interop::{Agent, AgentOptions, ObjectStorage, StorageProgram};
 
 use crate::objects::{self, PREFIX};
 use crate::proxy::{Proxy, Speed, UploadStep};
@@ -146,13 +146,22 @@ fn store_that_is_killed_during_an_upload_leaves_a_visible_backlog() -> Result<()
     let status = String::from_utf8(client.try_run("status")?.stdout)?;
     assert!(status.contains(PREFIX), "{status}");
     check_recent_reads(client, published, (site.archived, site.started))?;
-    let refused = client.send("GET", &count_of_lines(site.archived / 3), "")?;
-    assert_eq!(refused.error_code()?, "archive_unavailable");
-    assert!(
-        refused.text().contains(&oldest_object),
-        "{}",
-        refused.text()
-    );
+    let relay = Agent::start_with(AgentOptions {
+        config: format!("[relay]\nservers = [\"{}\"]\n", client.address),
+        token: Some(client.token.to_owned()),
+        ..AgentOptions::default()
+    })?;
+    for address in [client.address, relay.address()] {
+        let client = Client { address, ..client };
+        let refused = client.send("GET", &count_of_lines(site.archived / 3), "")?;
+        assert_eq!(refused.error_code()?, "archive_unavailable");
+        assert!(
+            refused.text().contains(&oldest_object),
+            "{}",
+            refused.text()
+        );
+    }
+    drop(relay);
 
     // A start needs no request to the store.
     site.servers.agents[0].kill()?;

@@ -15,6 +15,13 @@ const NOTHING_CHANGED_CODES: [ErrorCode; 5] = [
     ErrorCode::HttpsRequired,
 ];
 
+/// Codes of temporary failures of servers that work. A client gets them unchanged, and not `no_server`.
+const PASSED_ON_CODES: [ErrorCode; 3] = [
+    ErrorCode::ArchiveUnavailable,
+    ErrorCode::HeadPending,
+    ErrorCode::IssuerUnavailable,
+];
+
 /// The error with its causes, and the setting that helps.
 pub(crate) fn failure_reason(error: &ClientError) -> String {
     let mut reason = error_chain(error);
@@ -48,8 +55,7 @@ pub(crate) fn upstream_failure(error: ClientError, is_read: bool) -> UpstreamFai
         message,
         retry_after,
     } = last
-        // The servers work, but none of them can check the token of a client.
-        && (!last.is_transient() || last.error_code() == Some(ErrorCode::IssuerUnavailable))
+        && (!last.is_transient() || PASSED_ON_CODES.contains(&code.as_str().into()))
     {
         return UpstreamFailure::Rejected {
             status: StatusCode::from_u16(*status).unwrap_or(StatusCode::BAD_GATEWAY),
