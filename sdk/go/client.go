@@ -29,6 +29,14 @@ const (
 	heartbeat = 10 * time.Second
 	// errorBytesMax limits how much of an error response is read.
 	errorBytesMax = 1 << 20
+	// archiveWarningInterval is the shortest time between two warnings that the archive is unavailable.
+	archiveWarningInterval = time.Minute
+)
+
+// Codes of an agent that cannot read an object of its archive: for now, or until someone repairs it.
+const (
+	archiveUnavailable = "archive_unavailable"
+	archiveDamaged     = "archive_damaged"
 )
 
 // Client uses the HTTP API of the agents of one cluster. It uses the same agent until a request fails, and then tries the
@@ -54,6 +62,8 @@ type Client struct {
 	turn atomic.Uint64
 	// Whether any agent has responded, and whether a warning says that none does.
 	isAgentKnown, hasWarned atomic.Bool
+	// archiveWarned is the time of the last warning that the archive is unavailable.
+	archiveWarned atomic.Pointer[time.Time]
 
 	https     httpsClients
 	tokenFile tokenFile
@@ -249,14 +259,17 @@ func (client *Client) follow(attempt *attempt, subscription Subscription, place 
 		var frame struct {
 			Index  *uint64
 			Events []Recorded
-			Error  *struct{ Message string }
+			Error  *Refused
 		}
 		if err := json.Unmarshal(line, &frame); err != nil {
 			return err
 		}
 		// The last line of an agent that cannot read its archive.
 		if frame.Error != nil {
-			return fmt.Errorf("the agent ended the stream: %s", frame.Error.Message)
+			if frame.Error.Code == archiveDamaged {
+				return frame.Error
+			}
+			return &busy{frame.Error.Code, "the agent ended the stream: " + frame.Error.Message, 0}
 		}
 		// The heartbeat {} has no index.
 		if frame.Index == nil || place.isSet && *frame.Index <= place.after {
@@ -371,8 +384,16 @@ func (client *Client) send(attempt *attempt, method, path string, body []byte) (
 	return response, explain(err)
 }
 
-// report warns once if no agent has responded for a moment, because a call can retry for very long.
+// report warns once if no agent has responded for a moment, because a call can retry for very long. It also warns,
+// at intervals, while the archive is unavailable.
 func (client *Client) report(began time.Time, err error) {
+	var busy *busy
+	if errors.As(err, &busy) && busy.code == archiveUnavailable {
+		last, now := client.archiveWarned.Load(), time.Now()
+		if (last == nil || now.Sub(*last) >= archiveWarningInterval) && client.archiveWarned.CompareAndSwap(last, &now) {
+			slog.Warn("the archive is unavailable; still trying", "error", err)
+		}
+	}
 	if !client.isAgentKnown.Load() && time.Since(began) > warningDelay && client.hasWarned.CompareAndSwap(false, true) {
 		slog.Warn("no agent responds; still trying. TIDINGS_ADDR selects another one", "error", err)
 	}
@@ -390,8 +411,8 @@ func errorOf(response *http.Response) error {
 	if json.Unmarshal(body, &answer) == nil && answer.Error != nil {
 		refused = answer.Error
 	}
-	if isTransient(response.StatusCode) {
-		return &busy{refused.Message, retryAfter(response.Header)}
+	if isTransient(response.StatusCode) && refused.Code != archiveDamaged {
+		return &busy{refused.Code, refused.Message, retryAfter(response.Header)}
 	}
 	return refused
 }

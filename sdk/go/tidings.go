@@ -31,7 +31,8 @@ type Event struct {
 	Time time.Time
 }
 
-// Refused is the error for an event, a subscription or a question that the agent rejects. A retry would fail again.
+// Refused is the error for an event, a subscription or a question that the agent rejects, or that needs a missing or
+// damaged object of the archive. A retry would fail again.
 type Refused struct {
 	// Code identifies the kind of error, and does not change between versions.
 	Code string
@@ -59,7 +60,7 @@ const (
 
 // busy is the error of a request that may succeed later.
 type busy struct {
-	message string
+	code, message string
 	// retryAfter is the delay that the agent asks for, or 0.
 	retryAfter time.Duration
 }

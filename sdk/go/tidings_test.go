@@ -18,6 +18,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -244,6 +245,53 @@ func TestSubscriptionWithoutAgentWarnsOnce(t *testing.T) {
 	}
 	if strings.Count(printed.String(), "TIDINGS_ADDR") != 1 || !strings.Contains(printed.String(), closed.URL) {
 		t.Error(printed.String())
+	}
+}
+
+func TestUnavailableArchiveIsRetriedWithAWarningAndDamagedOneIsRefused(t *testing.T) {
+	subscribe := func(ctx context.Context, client *Client) error {
+		for _, err := range client.Subscribe(ctx, Subscription{From: After(3)}) {
+			return err
+		}
+		return nil
+	}
+	ask := func(ctx context.Context, client *Client) error {
+		for _, err := range client.History(Selection{}, HistoryOptions{}).Events(ctx) {
+			return err
+		}
+		return nil
+	}
+	for _, test := range []struct {
+		name   string
+		isLine bool
+		read   func(context.Context, *Client) error
+	}{{"last line", true, subscribe}, {"opening", false, subscribe}, {"question", false, ask}} {
+		t.Run(test.name, func(t *testing.T) {
+			var printed bytes.Buffer
+			defer slog.SetDefault(slog.Default())
+			slog.SetDefault(slog.New(slog.NewTextHandler(&printed, nil)))
+			var requests atomic.Int32
+			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				status, body := 503, `{"Error":{"Code":"archive_unavailable","Message":"cannot read 1.zst"}}`
+				if requests.Add(1) > 2 {
+					status, body = 500, `{"Error":{"Code":"archive_damaged","Message":"1.zst is missing"}}`
+				}
+				if test.isLine {
+					status, body = 200, `{"Index":3,"Events":[]}`+"\n"+body
+				}
+				w.WriteHeader(status)
+				io.WriteString(w, body+"\n")
+			}))
+			defer server.Close()
+			err := test.read(contextWithTimeout(t, timeout), &Client{Addresses: []string{server.URL}})
+			var refused *Refused
+			if !errors.As(err, &refused) || *refused != (Refused{"archive_damaged", "1.zst is missing"}) || requests.Load() != 3 {
+				t.Errorf("%v after %d requests", err, requests.Load())
+			}
+			if strings.Count(printed.String(), "cannot read 1.zst") != 1 {
+				t.Errorf("warnings: %q", printed.String())
+			}
+		})
 	}
 }
 

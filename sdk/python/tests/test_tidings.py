@@ -1,7 +1,6 @@
 """Tests with a real agent. TIDINGS_BIN is the path of its program."""
 
 import contextlib
-import http.client
 import itertools
 import os
 import pathlib
@@ -113,10 +112,43 @@ class WithoutAgent(unittest.TestCase):
         [frame] = tidings._http._frames([line.encode()])
         self.assertEqual(frame["Events"][0]["Payload"], {"a": digits, "b": 7})
 
-    def test_error_line_of_a_stream_is_reported(self) -> None:
-        line = b'{"Error":{"Code":"archive_damaged","Message":"the object 1.ndjson.zst is missing"}}\n'
-        with self.assertRaisesRegex(http.client.HTTPException, "1.ndjson.zst is missing"):
-            list(tidings._http._frames([line]))
+    def test_unavailable_archive_is_retried_with_a_warning_and_damaged_one_is_refused(self) -> None:
+        unavailable = b'{"Error":{"Code":"archive_unavailable","Message":"cannot read 1.zst"}}\n'
+        damaged = b'{"Error":{"Code":"archive_damaged","Message":"1.zst is missing"}}\n'
+        progress = b'{"Index":3,"Events":[]}\n'
+        responses = []
+
+        class Scripted(BaseHTTPRequestHandler):
+            def do_GET(self) -> None:
+                status, body = responses.pop(0)
+                self.send_response_only(status)
+                self.end_headers()
+                self.wfile.write(body)
+
+        server = HTTPServer(("127.0.0.1", 0), Scripted)
+        self.addCleanup(server.server_close)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        self.addCleanup(server.shutdown)
+        lines = [(200, progress + unavailable)] * 2 + [(200, progress + damaged)]
+        statuses = [(503, unavailable)] * 2 + [(500, damaged)]
+        for name, script, read in (
+            ("last line", lines, lambda client: next(client.subscribe(after=3))),
+            ("opening", statuses, lambda client: next(client.subscribe(after=3))),
+            ("question", statuses, lambda client: list(client.history())),
+        ):
+            with self.subTest(name), contextlib.ExitStack() as contexts:
+                responses[:] = script
+                patch = unittest.mock.patch.object
+                contexts.enter_context(patch(tidings._agents, "_ARCHIVE_WARNING_INTERVAL", float("inf")))
+                # A third delay fails the test.
+                sleep = contexts.enter_context(patch(time, "sleep", side_effect=[None, None, AssertionError]))
+                with self.assertLogs("tidings") as logs, self.assertRaisesRegex(tidings.Refused, "1.zst") as refused:
+                    read(tidings.Client(f"127.0.0.1:{server.server_port}", timeout=TIMEOUT))
+                self.assertEqual(refused.exception.code, "archive_damaged")
+                [warning] = logs.output
+                self.assertIn("cannot read 1.zst", warning)
+                first, second = (call.args[0] for call in sleep.call_args_list)
+                self.assertLess(first, second)
 
     def test_error_names_the_unreachable_socket(self) -> None:
         unreachable = self.assertRaisesRegex(tidings.Unavailable, "no-such-socket.*TIDINGS_SOCKET")

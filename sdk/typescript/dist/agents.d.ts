@@ -26,7 +26,10 @@ export declare class Agents {
     get current(): string;
     /** Selects the next agent, unless another request has done so already. */
     leave(address: string): void;
-    /** Warns once if no agent has responded for a moment, because a call can retry for very long. */
+    /**
+     * Warns once if no agent has responded for a moment, because a call can retry for very long. Also warns, at intervals,
+     * while the archive is unavailable.
+     */
     report(startedMs: number, failure: AttemptFailed): void;
     /**
      * Sends a request to an agent and waits for the head of the response. Throws {@link AttemptFailed} if that fails, or if

@@ -7,6 +7,8 @@ import { fetchWithCertificates } from "./tls.js";
 export const ADDRESS = "http://127.0.0.1:7480";
 /** After this time without an agent, a warning says so. */
 const WARNING_DELAY_MS = 500;
+/** Shortest time between two warnings that the archive is unavailable. */
+const ARCHIVE_WARNING_INTERVAL_MS = 60_000;
 /** Besides the server errors, the statuses after which the same request may succeed later. */
 const TRANSIENT_STATUSES = [408, 425, 429];
 /** Codes of 503 after which a request may have been executed. With any other code, an agent says that it was not. */
@@ -30,6 +32,7 @@ export class Agents {
     #current = 0;
     #isAgentKnown = false;
     #hasWarned = false;
+    #nextArchiveWarningMs = 0;
     constructor({ addresses = [], token, fetch, ...tls }) {
         const given = typeof addresses === "string" ? addresses.split(",") : addresses;
         const found = given.length > 0 ? given : (variable("TIDINGS_ADDR")?.split(",") ?? [pageOrigin() ?? ADDRESS]);
@@ -50,8 +53,15 @@ export class Agents {
         if (address === this.current)
             this.#current = (this.#current + 1) % this.count;
     }
-    /** Warns once if no agent has responded for a moment, because a call can retry for very long. */
+    /**
+     * Warns once if no agent has responded for a moment, because a call can retry for very long. Also warns, at intervals,
+     * while the archive is unavailable.
+     */
     report(startedMs, failure) {
+        if (failure.isArchiveUnavailable && performance.now() >= this.#nextArchiveWarningMs) {
+            this.#nextArchiveWarningMs = performance.now() + ARCHIVE_WARNING_INTERVAL_MS;
+            console.warn(`tidings: ${failure.message}; still trying`);
+        }
         if (this.#isAgentKnown || this.#hasWarned || performance.now() - startedMs < WARNING_DELAY_MS)
             return;
         this.#hasWarned = true;
@@ -129,12 +139,17 @@ function errorOf(response, text) {
     catch {
         // The text is the message.
     }
-    if (status < 500 && !TRANSIENT_STATUSES.includes(status))
+    const isFinal = (status < 500 && !TRANSIENT_STATUSES.includes(status)) || code === "archive_damaged";
+    if (isFinal)
         return new Refused(code, message, details, headers);
     // The 503 of a proxy has no code, and says nothing about the agent.
     const isDeclined = status === 503 && code !== "503" && !UNKNOWN_OUTCOME_CODES.includes(code);
     const isUnexecuted = status < 500 || isDeclined || UNEXECUTED_CODES.includes(code);
-    return new AttemptFailed(`${message} (${code})`, { isUnexecuted, retryAfterMs: retryAfterMs(headers) });
+    return new AttemptFailed(`${message} (${code})`, {
+        isUnexecuted,
+        isArchiveUnavailable: code === "archive_unavailable",
+        retryAfterMs: retryAfterMs(headers),
+    });
 }
 /** Returns an address without the slash at its end. */
 function parseAddress(given) {

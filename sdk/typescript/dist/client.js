@@ -61,7 +61,8 @@ export class Client {
      * ```
      *
      * The subscription reconnects after a lost connection, without missing or repeating a frame. It throws {@link Gone} if
-     * the timeline no longer contains the next frames, and {@link Refused} if a parameter is invalid.
+     * the timeline no longer contains the next frames, and {@link Refused} if a parameter is invalid or an object of the
+     * archive is missing or damaged.
      *
      * @param topics one or several topics such as `"Backup"`, or `"Backup:orders"` for one key of the topic; default: all
      */

@@ -2,7 +2,10 @@
 export declare class TidingsError extends Error {
     name: string;
 }
-/** The agent rejected an event or a parameter as invalid. A retry would fail again. */
+/**
+ * The agent rejected an event or a parameter as invalid, or an object of its archive is missing or damaged. A retry would
+ * fail again.
+ */
 export declare class Refused extends TidingsError {
     #private;
     /** Identifies the kind of error, and does not change between versions. */
@@ -32,9 +35,12 @@ export declare class AttemptFailed extends Unavailable {
     readonly isMisconfigured: boolean;
     /** The agent did not respond in time. */
     readonly isTimeout: boolean;
+    /** The agent cannot read an object of its archive now. */
+    readonly isArchiveUnavailable: boolean;
     /** How long the agent asks to wait. */
     readonly retryAfterMs: number;
-    constructor(message: string, { isUnexecuted, isMisconfigured, isTimeout, retryAfterMs }?: {
+    constructor(message: string, { isUnexecuted, isMisconfigured, isTimeout, isArchiveUnavailable, retryAfterMs, }?: {
+        isArchiveUnavailable?: boolean | undefined;
         isMisconfigured?: boolean | undefined;
         isTimeout?: boolean | undefined;
         isUnexecuted?: boolean | undefined;

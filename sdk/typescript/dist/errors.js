@@ -2,7 +2,10 @@
 export class TidingsError extends Error {
     name = "TidingsError";
 }
-/** The agent rejected an event or a parameter as invalid. A retry would fail again. */
+/**
+ * The agent rejected an event or a parameter as invalid, or an object of its archive is missing or damaged. A retry would
+ * fail again.
+ */
 export class Refused extends TidingsError {
     code;
     details;
@@ -39,13 +42,16 @@ export class AttemptFailed extends Unavailable {
     isMisconfigured;
     /** The agent did not respond in time. */
     isTimeout;
+    /** The agent cannot read an object of its archive now. */
+    isArchiveUnavailable;
     /** How long the agent asks to wait. */
     retryAfterMs;
-    constructor(message, { isUnexecuted = false, isMisconfigured = false, isTimeout = false, retryAfterMs = 0 } = {}) {
+    constructor(message, { isUnexecuted = false, isMisconfigured = false, isTimeout = false, isArchiveUnavailable = false, retryAfterMs = 0, } = {}) {
         super(message);
         this.isUnexecuted = isUnexecuted;
         this.isMisconfigured = isMisconfigured;
         this.isTimeout = isTimeout;
+        this.isArchiveUnavailable = isArchiveUnavailable;
         this.retryAfterMs = retryAfterMs;
     }
 }

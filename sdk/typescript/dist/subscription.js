@@ -184,15 +184,22 @@ function timelineOf(response) {
     return response.headers.get("X-Tidings-Timeline") ?? undefined;
 }
 function parseFrame(address, line) {
-    // The last line of an agent that cannot read its archive.
-    if (line.startsWith('{"Error":'))
-        throw new AttemptFailed(`${address} ended the stream: ${line}`);
+    let frame;
     try {
-        return JSON.parse(line);
+        frame = JSON.parse(line);
     }
     catch {
         throw new AttemptFailed(`${address} sent a line that is not a frame: ${JSON.stringify(line.slice(0, 80))}`);
     }
+    if (!frame.Error)
+        return frame;
+    // The last line of an agent that cannot read its archive.
+    const { Code: code, Message: message, ...details } = frame.Error;
+    if (code === "archive_damaged")
+        throw new Refused(code, message, details);
+    throw new AttemptFailed(`${address} ended the stream: ${message} (${code})`, {
+        isArchiveUnavailable: code === "archive_unavailable",
+    });
 }
 /**
  * Returns the complete lines of a response, as they arrive. The agent sends the incomplete line of a lost connection again.

@@ -3,7 +3,10 @@ export class TidingsError extends Error {
   override name = "TidingsError";
 }
 
-/** The agent rejected an event or a parameter as invalid. A retry would fail again. */
+/**
+ * The agent rejected an event or a parameter as invalid, or an object of its archive is missing or damaged. A retry would
+ * fail again.
+ */
 export class Refused extends TidingsError {
   override name = "Refused";
   readonly #headers: Headers;
@@ -44,17 +47,26 @@ export class AttemptFailed extends Unavailable {
   readonly isMisconfigured: boolean;
   /** The agent did not respond in time. */
   readonly isTimeout: boolean;
+  /** The agent cannot read an object of its archive now. */
+  readonly isArchiveUnavailable: boolean;
   /** How long the agent asks to wait. */
   readonly retryAfterMs: number;
 
   constructor(
     message: string,
-    { isUnexecuted = false, isMisconfigured = false, isTimeout = false, retryAfterMs = 0 } = {},
+    {
+      isUnexecuted = false,
+      isMisconfigured = false,
+      isTimeout = false,
+      isArchiveUnavailable = false,
+      retryAfterMs = 0,
+    } = {},
   ) {
     super(message);
     this.isUnexecuted = isUnexecuted;
     this.isMisconfigured = isMisconfigured;
     this.isTimeout = isTimeout;
+    this.isArchiveUnavailable = isArchiveUnavailable;
     this.retryAfterMs = retryAfterMs;
   }
 }

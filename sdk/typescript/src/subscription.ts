@@ -210,13 +210,19 @@ function timelineOf(response: Response): string | undefined {
 }
 
 function parseFrame<Of>(address: string, line: string): Of {
-  // The last line of an agent that cannot read its archive.
-  if (line.startsWith('{"Error":')) throw new AttemptFailed(`${address} ended the stream: ${line}`);
+  let frame: Of & { Error?: { Code: string; Message: string } };
   try {
-    return JSON.parse(line) as Of;
+    frame = JSON.parse(line);
   } catch {
     throw new AttemptFailed(`${address} sent a line that is not a frame: ${JSON.stringify(line.slice(0, 80))}`);
   }
+  if (!frame.Error) return frame;
+  // The last line of an agent that cannot read its archive.
+  const { Code: code, Message: message, ...details } = frame.Error;
+  if (code === "archive_damaged") throw new Refused(code, message, details);
+  throw new AttemptFailed(`${address} ended the stream: ${message} (${code})`, {
+    isArchiveUnavailable: code === "archive_unavailable",
+  });
 }
 
 /**

@@ -244,6 +244,32 @@ test("a subscription without an agent warns once and continues", async (t) => {
   assert.equal((await next).done, true);
 });
 
+test("an unavailable archive is retried with a warning, and a damaged one is refused", async (t) => {
+  const unavailable = '{"Error":{"Code":"archive_unavailable","Message":"cannot read 1.zst"}}\n';
+  const damaged = '{"Error":{"Code":"archive_damaged","Message":"1.zst is missing"}}\n';
+  const warn = t.mock.method(console, "warn", () => {});
+  const subscribe = (client) => client.subscribe([], { after: 3, signal: AbortSignal.timeout(TIMEOUT_MS) }).next();
+  for (const [isLine, read] of [
+    [true, subscribe],
+    [false, subscribe],
+    [false, (client) => firstOf(client.history())],
+  ]) {
+    let requests = 0;
+    const addresses = await serve(t, (_, response) => {
+      requests += 1;
+      const [status, body] = requests > 2 ? [500, damaged] : [503, unavailable];
+      if (isLine) response.end(`{"Index":3,"Events":[]}\n${body}`);
+      else response.writeHead(status).end(body);
+    });
+    warn.mock.resetCalls();
+    const refused = { name: "Refused", code: "archive_damaged", message: "1.zst is missing" };
+    await assert.rejects(read(new Client({ addresses, timeoutMs: TIMEOUT_MS })), refused);
+    assert.equal(requests, 3);
+    assert.equal(warn.mock.callCount(), 1);
+    assert.match(warn.mock.calls[0].arguments[0], /cannot read 1\.zst/);
+  }
+});
+
 test("variables set the agents, the token and the namespace", async (t) => {
   const folder = temporaryFolder(t);
   const file = join(folder, "token");

@@ -34,6 +34,9 @@ _RETRY_DELAY_MAX = 2.0
 #: After this time without an agent, a warning says so, in seconds.
 _WARNING_DELAY = 0.5
 
+#: Shortest time between two warnings that the archive is unavailable, in seconds.
+_ARCHIVE_WARNING_INTERVAL = 60.0
+
 _log = logging.getLogger("tidings")
 
 #: Longest delay in seconds that an agent can ask for.
@@ -85,6 +88,7 @@ class Agents:
             self._certificates.context()
         self._is_agent_known = False
         self._has_warned = False
+        self._next_archive_warning = time.monotonic()
 
     def call(self, path: str, body: bytes | None = None, *, work_time: float = 0.0) -> Answer:
         """Send a GET request, or with a body a POST request, until an agent executes or rejects it.
@@ -109,6 +113,7 @@ class Agents:
                     code, problem = parse_error(response.status, text)
                     if response.status < 500 and response.status not in TRANSIENT:
                         return Answer(response.headers, None, Refused(code, problem))
+                    self.check_archive(code, problem)
                     problem += f" ({code})"
                     delays.note(response)
             except (OSError, http.client.HTTPException, ValueError) as error:
@@ -137,6 +142,14 @@ class Agents:
         self._has_warned = True
         address = self.addresses[self.turn % len(self.addresses)][1]
         _log.warning("no agent responds at %s: %s; still trying. TIDINGS_ADDR selects another one", address, problem)
+
+    def check_archive(self, code: str, message: str) -> None:
+        """Raise :exc:`Refused` if an error says that the archive is damaged, and warn if it is unavailable."""
+        if code == "archive_damaged":
+            raise Refused(code, message)
+        if code == "archive_unavailable" and time.monotonic() >= self._next_archive_warning:
+            self._next_archive_warning = time.monotonic() + _ARCHIVE_WARNING_INTERVAL
+            _log.warning("%s (%s); still trying", message, code)
 
     def send(self, turn: int, method: str, path: str, timeout: float, body: bytes | None = None) -> _Response:
         is_tls, address = self.addresses[turn % len(self.addresses)]

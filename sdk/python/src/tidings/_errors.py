@@ -6,7 +6,8 @@ class Error(Exception):
 
 
 class Refused(Error):
-    """The agent rejected an event or a parameter as invalid. A retry would fail again."""
+    """The agent rejected an event or a parameter as invalid, or an object of its archive is missing or damaged. A
+    retry would fail again."""
 
     def __init__(self, code: str, sentence: str) -> None:
         super().__init__(sentence)

@@ -105,7 +105,8 @@ class Client(Past):
         :param summaries: each event gets a ``"Summary"``: see :class:`Summary`
 
         Raises :exc:`Gone` if the timeline no longer contains the events after ``after``, :exc:`Refused` if a parameter
-        is invalid, and :exc:`Error` if the client trusts none of the agents' certificates.
+        is invalid or an object of the archive is missing or damaged, and :exc:`Error` if the client trusts none of the
+        agents' certificates.
         """
         started = time.monotonic()
         selected = [topics] if isinstance(topics, str) else topics
@@ -142,12 +143,19 @@ class Client(Past):
                     if response.status == 200:
                         _check_applied(query, response)
                         for frame in _frames(response):
-                            delays = Delays(len(self._agents.addresses))
+                            # The last line of an agent that cannot read its archive.
+                            if "Error" in frame:
+                                self._agents.check_archive(frame["Error"]["Code"], frame["Error"]["Message"])
+                                break
+                            # A stream that fails again at the same position also begins with a progress line.
+                            if frame["Index"] != after:
+                                delays = Delays(len(self._agents.addresses))
                             if frame["Events"]:
                                 yield frame["Index"], frame["Events"]
                             after = frame["Index"]
                     else:
                         delays.note(response)
+                        self._agents.check_archive(*parse_error(response.status, response.read()))
             except ssl.SSLCertVerificationError as error:
                 untrusted += 1
                 if timeline is None and untrusted >= len(self._agents.addresses):
@@ -171,8 +179,5 @@ def _frames(lines: Iterable[bytes]) -> Iterator[dict[str, Any]]:
         # An incomplete line is the result of a lost connection. The agent sends it again.
         if line.endswith(b"\n"):
             frame = parse_json(line)
-            # The last line of an agent that cannot read its archive.
-            if "Error" in frame:
-                raise http.client.HTTPException(frame["Error"]["Message"])
-            if "Index" in frame:
+            if "Index" in frame or "Error" in frame:
                 yield frame
