@@ -1,12 +1,13 @@
 //! A store that is slow or away delays only the uploads, and the readers of archived frames.
 
-use std::thread;
+use std::{fs, thread};
 
 use anyhow::{Result, anyhow, ensure};
 use jiff::Timestamp;
+use tidings_bucket::MARKER_FILE;
 use tidings_generator::rfc3339;
 use tidings_interop::cluster::wait_for;
-use tidings_interop::{Agent, AgentOptions, ObjectStorage, StorageProgram};
+use tidings_interop::{Agent, AgentOptions, ObjectStorage, StorageProgram, Stream};
 
 use crate::objects::{self, PREFIX};
 use crate::proxy::{Proxy, Speed, UploadStep};
@@ -48,6 +49,14 @@ impl Site {
             started: Timestamp::now(),
         })
     }
+}
+
+fn start_relay(server: Client<'_>) -> Result<Agent> {
+    Agent::start_with(AgentOptions {
+        config: format!("[relay]\nservers = [\"{}\"]\n", server.address),
+        token: Some(server.token.to_owned()),
+        ..AgentOptions::default()
+    })
 }
 
 /// A count that needs the lines of the frames before `end`.
@@ -146,11 +155,7 @@ fn store_that_is_killed_during_an_upload_leaves_a_visible_backlog() -> Result<()
     let status = String::from_utf8(client.try_run("status")?.stdout)?;
     assert!(status.contains(PREFIX), "{status}");
     check_recent_reads(client, published, (site.archived, site.started))?;
-    let relay = Agent::start_with(AgentOptions {
-        config: format!("[relay]\nservers = [\"{}\"]\n", client.address),
-        token: Some(client.token.to_owned()),
-        ..AgentOptions::default()
-    })?;
+    let relay = start_relay(client)?;
     for address in [client.address, relay.address()] {
         let client = Client { address, ..client };
         let refused = client.send("GET", &count_of_lines(site.archived / 3), "")?;
@@ -177,4 +182,50 @@ fn store_that_is_killed_during_an_upload_leaves_a_visible_backlog() -> Result<()
         status["Archive"]["State"] == "ok" && status["Archive"]["BacklogSegments"] == 0
     })?;
     objects::check_frames(&site.store, published, sealed)
+}
+
+#[test]
+fn readers_of_new_events_do_not_wait_for_a_missing_mount() -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    let mount = folder.path().join("mount");
+    fs::create_dir(&mount)?;
+    fs::write(mount.join(MARKER_FILE), "")?;
+    let config = format!("{CONFIG}[archive]\nurl = {mount:?}\n{KEEP_NOTHING}");
+    let mut servers = Servers::start(1, &config)?;
+    let client = servers.client(0);
+    client.run("publish Test Done --key first")?;
+    let relay = start_relay(client)?;
+    let subscribe = || {
+        let target = "/v1/event/stream?namespace=*&topic=Test&from=now";
+        Stream::open(relay.address(), target, &[("X-Nomad-Token", client.token)])
+    };
+    let mut early = subscribe()?;
+    client.run("publish Test Done --key second")?;
+    while !early.next_frame_text()?.contains("second") {}
+
+    // The relay misses frames, which are then only in the archive.
+    relay.pause()?;
+    servers.restart(&config)?;
+    client.run("publish Test Done --key missed")?;
+    let sealed = client.seal()?;
+    servers.await_archive("LocalOldest", sealed + 1)?;
+    fs::rename(&mount, folder.path().join("unmounted"))?;
+    servers.restart(&config)?;
+    relay.resume()?;
+    relay.await_log("a shared stream cannot continue", 1)?;
+    let mut late = subscribe()?;
+    client.run("publish Test Done --key newest")?;
+    while !late.next_frame_text()?.contains("newest") {}
+
+    // The search for a misspelled field begins with the newest frames, and continues in the archive.
+    let page = client.get(&format!(
+        "/v1/history?after={sealed}&filter=Payload.Absent%3D%3D1"
+    ))?;
+    assert_eq!(page["Frames"].as_array().map(Vec::len), Some(0), "{page}");
+
+    let until = Timestamp::now();
+    let ended = client.try_run(&format!("stream --topic Other --from now --until {until}"))?;
+    let message = String::from_utf8(ended.stderr)?;
+    assert!(message.contains("archive_unavailable"), "{message}");
+    Ok(())
 }

@@ -46,6 +46,15 @@ pub(crate) fn failure_reason(error: &ClientError) -> String {
     reason
 }
 
+/// Whether a server cannot read the next frames from the archive.
+pub(crate) fn is_of_archive(error: &ClientError) -> bool {
+    let code = error.error_code();
+    matches!(
+        code,
+        Some(ErrorCode::ArchiveUnavailable | ErrorCode::ArchiveDamaged)
+    )
+}
+
 /// Converts an error of a request. `is_read`: the request changes nothing, so it is safe to repeat.
 pub(crate) fn upstream_failure(error: ClientError, is_read: bool) -> UpstreamFailure {
     let last = error.last_try();

@@ -24,7 +24,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::failure::upstream_failure;
+use crate::failure::{is_of_archive, upstream_failure};
 use crate::frame_ring::{FrameRing, RingMemory};
 use crate::servers::Servers;
 
@@ -333,6 +333,11 @@ impl SharedStreams {
                 // Indexes belong to one timeline. Subscribers reconnect and notice the reset.
                 self.inner.newest.store(0, Ordering::Relaxed);
                 self.inner.timeline.send_replace(Some(timeline));
+                return Err(None);
+            }
+            Some(Ok(StreamEvent::Reconnecting { error, .. })) if is_of_archive(&error) => {
+                // Its subscribers reconnect and get the error. New ones must not wait for the archive.
+                tracing::warn!(%error, "a shared stream cannot continue");
                 return Err(None);
             }
             Some(Ok(StreamEvent::Reconnecting { error, .. })) => {

@@ -20,6 +20,7 @@ use tidings_client::{ClientError, EventStream, From, StreamEvent, StreamRequest}
 use tidings_event::{Index, MARKER_SNAPSHOT_END};
 use tokio::sync::mpsc;
 
+use crate::failure::is_of_archive;
 use crate::frame_ring::RingRead;
 use crate::servers::Servers;
 use crate::shared_streams::FilterView;
@@ -273,15 +274,6 @@ async fn catch_up(
             return;
         }
     }
-}
-
-/// Whether a server cannot read the next frames from the archive.
-fn is_of_archive(error: &ClientError) -> bool {
-    let code = error.error_code();
-    matches!(
-        code,
-        Some(ErrorCode::ArchiveUnavailable | ErrorCode::ArchiveDamaged)
-    )
 }
 
 /// Passes such an error on to the subscriber, as the server would.

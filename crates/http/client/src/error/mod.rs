@@ -348,7 +348,7 @@ impl ClientError {
     }
 
     /// Whether another server may succeed, because this one is unreachable, stopping or disconnected from the
-    /// leader. An overloaded server reports the leader's state, which is the same for all servers.
+    /// leader. An overloaded server reports the leader's state, which is the same for all servers. So is the archive.
     pub(crate) fn is_server_failure(&self) -> bool {
         match self {
             Self::Refused { status, code, .. } => {
@@ -356,7 +356,10 @@ impl ClientError {
                     && !matches!(status, 408 | 425 | 429)
                     && !matches!(
                         ErrorCode::from(code.as_str()),
-                        ErrorCode::Overloaded | ErrorCode::DiskFull | ErrorCode::AccessChanged
+                        ErrorCode::Overloaded
+                            | ErrorCode::DiskFull
+                            | ErrorCode::AccessChanged
+                            | ErrorCode::ArchiveUnavailable
                     )
             }
             Self::NoServer { .. } | Self::GaveUp { .. } => false,
@@ -472,6 +475,7 @@ mod tests {
         assert!(!rejected(409, "partly_duplicate").is_transient());
         assert!(rejected(503, "no_leader").is_server_failure());
         assert!(!rejected(503, "overloaded").is_server_failure());
+        assert!(!rejected(503, "archive_unavailable").is_server_failure());
         assert!(!rejected(404, "no_entry").is_server_failure());
         assert!(
             rejected(507, "spool_full").is_server_failure(),

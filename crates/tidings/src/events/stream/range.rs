@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+use tidings_api_types::ErrorCode;
 use tidings_client::{Client, ClientError, EventsRequest, Selection};
 use tidings_event::{Index, Timestamp};
 
@@ -101,8 +102,13 @@ pub async fn last_index(client: &Client, selection: &Selection) -> anyhow::Resul
     loop {
         match client.events(request.clone()).collect().await {
             Ok(events) => return Ok(events.first().map_or(Index::ZERO, |it| it.event.index)),
-            // The stream reports a lost connection.
-            Err(error) if error.is_transient() => tokio::time::sleep(CHECK_INTERVAL).await,
+            // The stream reports a lost connection, but may not need the archive.
+            Err(error)
+                if error.is_transient()
+                    && error.error_code() != Some(ErrorCode::ArchiveUnavailable) =>
+            {
+                tokio::time::sleep(CHECK_INTERVAL).await
+            }
             Err(error) => return Err(error).context("cannot find the end of the stream"),
         }
     }

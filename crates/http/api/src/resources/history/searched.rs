@@ -26,7 +26,11 @@ pub(super) fn find_notice(
         times: question.times.clone(),
         ..Question::new(question.filter.clone())
     };
-    past.obstacle(&whole, limit)
+    match past.obstacle(&whole, limit) {
+        // The answer is complete without those frames.
+        Err(HistoryError::Archive { .. }) => Ok(None),
+        notice => notice,
+    }
 }
 
 /// Begins a JSON object with these fields, and a comma.
