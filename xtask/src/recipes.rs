@@ -26,8 +26,8 @@ const SIMULATION_SEEDS: u32 = 150;
 const SIMULATION_SECONDS: u32 = 60;
 /// How long a step of `cargo xtask test` may take, except the tests of the workspace.
 const TEST_STEP_LIMIT: Duration = Duration::from_secs(30 * 60);
-/// How long one test program may take. The longest needs four minutes.
-const TEST_PROGRAM_LIMIT: Duration = Duration::from_secs(15 * 60);
+/// How long one test program may take. On two slow cores, the longest needs twelve minutes.
+const TEST_PROGRAM_LIMIT: Duration = Duration::from_secs(25 * 60);
 /// The comparisons, each as short as it can be: that they work, not what they say.
 const BENCH_SMOKES: [(&str, &str); 10] = [
     ("bench, smoke", "--peers tidings"),
