@@ -19,7 +19,14 @@ use crate::{
 const LARGE: usize = 64 << 10;
 
 async fn start_purging_cluster(segment_bytes: u64) -> Cluster {
-    Cluster::of(["a", "b", "c"].map(|name| Server::purging(name, segment_bytes))).await
+    let servers = ["a", "b", "c"].map(|name| Server::purging(name, segment_bytes));
+    let cluster = Cluster::of(servers).await;
+    // The leader may record them after the servers are ready. Earlier events would all go into one segment.
+    until("the settings apply", || {
+        cluster.replicas[0].state().settings.segment_bytes == segment_bytes
+    })
+    .await;
+    cluster
 }
 
 /// Publishes several events of about `bytes` bytes concurrently.

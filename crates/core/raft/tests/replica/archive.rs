@@ -130,6 +130,12 @@ async fn until_local_oldest(replica: &Replica, frame: u64) {
     until("evicted", || status(replica).local_oldest == Index(frame)).await;
 }
 
+/// Waits until the files of this many segments are deleted. That happens after `local_oldest` has moved, and not at all
+/// if the replica stops in between.
+async fn until_files_deleted(replica: &Replica, segments: u64) {
+    until("deleted", || status(replica).evicted_segments == segments).await;
+}
+
 async fn until_problem(replica: &Replica, text: &str) {
     let has_problem = || status(replica).problem.is_some_and(|it| it.contains(text));
     until(text, has_problem).await;
@@ -493,6 +499,7 @@ async fn start_after_a_crash_does_not_write_removed_segments_again() {
     add_segments(&replica, 3).await;
     publish_one(&replica, "active").await;
     until_local_oldest(&replica, 10).await;
+    until_files_deleted(&replica, 3).await;
     // Now no segment can be removed a second time.
     fixture.bucket.set_away(true);
     let replica = fixture.crash(replica).await;
@@ -507,6 +514,7 @@ async fn server_with_another_bucket_or_none_removes_nothing_until_the_archive_is
     let replica = fixture.server.open().await;
     add_segments(&replica, 2).await;
     until_local_oldest(&replica, 4).await;
+    until_files_deleted(&replica, 1).await;
     until_archived(&replica, 2).await;
     replica.shutdown().await;
     let objects = fixture.bucket.names();

@@ -4,7 +4,10 @@ use proptest::{prelude::*, test_runner::TestRunner};
 use tidings_event::Index;
 use tidings_timeline::{CommandGroup, Outcome};
 
-use crate::server::{Server, delete, history, publish, publish_one, put};
+use crate::{
+    maintenance::until,
+    server::{Server, delete, history, publish, publish_one, put},
+};
 
 /// A step of a random test run.
 #[derive(Clone, Debug)]
@@ -74,6 +77,20 @@ fn state(replica: &tidings_raft::Replica) -> String {
     )
 }
 
+/// The log is cut after a new snapshot, in the background. That renames and removes files that [`copy`] has listed.
+async fn snapshot_and_cut_log(replica: &tidings_raft::Replica) {
+    let before = replica.status().snapshot;
+    assert!(replica.snapshot().await);
+    let made = replica.status().snapshot;
+    if made != before {
+        until("log cut", || {
+            let first = replica.status().log_first;
+            first.is_none() || first > made
+        })
+        .await;
+    }
+}
+
 /// Executes the steps. Returns the outcomes of all commands, the history, and the state. Snapshots, crashes
 /// and restarts are skipped unless `interrupted`.
 async fn run_steps(steps: &[Step], interrupted: bool) -> (Vec<Outcome>, Vec<u8>, String) {
@@ -90,7 +107,7 @@ async fn run_steps(steps: &[Step], interrupted: bool) -> (Vec<Outcome>, Vec<u8>,
             continue;
         }
         match step {
-            Step::Snapshot => assert!(replica.snapshot().await),
+            Step::Snapshot => snapshot_and_cut_log(&replica).await,
             Step::Restart => {
                 replica.shutdown().await;
                 replica = server.open().await;

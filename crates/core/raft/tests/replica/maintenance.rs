@@ -34,6 +34,11 @@ async fn large_log_triggers_a_snapshot() {
         status.log_first.is_some_and(|first| first > 50)
     })
     .await;
+    // Entries that were applied after the first snapshot began can make another one due.
+    until("no snapshot is due", || {
+        replica.status().log_bytes_since_snapshot < 10_000
+    })
+    .await;
     let status = replica.status();
     assert!(status.log_bytes_since_snapshot < 10_000, "{status:?}");
     assert!(

@@ -1,11 +1,14 @@
 use std::path::PathBuf;
 
 use tidings_event::Index;
-use tidings_raft::OpenError;
+use tidings_raft::{HistoryChain, OpenError};
 use tidings_store::StoreError;
 use tidings_timeline::{Outcome, Settings};
 
-use crate::server::{NODE, Server, frames, history, publish, publish_one, put};
+use crate::{
+    maintenance::until,
+    server::{NODE, Server, frames, history, publish, publish_one, put},
+};
 
 #[tokio::test]
 async fn restart_preserves_state_and_history_bytes() {
@@ -185,6 +188,12 @@ async fn log_without_its_snapshot_is_rejected() {
     for n in 0..10 {
         publish_one(&replica, &n.to_string()).await;
     }
+    // A link that is recorded after the snapshot would stay in the log.
+    until("the chain covers all sealed segments", || {
+        let segments = replica.status().history_segments;
+        HistoryChain::of(&replica.state()).is_some_and(|it| it.links.len() == segments)
+    })
+    .await;
     // The log is truncated after the snapshot.
     assert!(replica.snapshot().await);
     while replica.status().log_first.is_some() {
