@@ -90,12 +90,6 @@ pub fn test(workspace: &Workspace) -> ExitCode {
     } else {
         steps.fail("tests", "the build failed, see above");
     }
-    steps.attempt("rest of the other builds", || {
-        separate_builds
-            .into_iter()
-            .for_each(BackgroundBuild::finish);
-        Ok(())
-    });
     // Its feature changes a type that the other tests use.
     let first_client = "--features tidings-event/without-publisher --test released_92a82fe";
     steps.test(
@@ -103,6 +97,19 @@ pub fn test(workspace: &Workspace) -> ExitCode {
         tests(workspace, &tools).args(first_client.split(' ')),
     );
     instructions::check(workspace, &mut steps);
+    // These mostly wait, which leaves time for the other builds.
+    for (name, arguments) in BENCH_SMOKES {
+        let mut bench = Command::new(workspace.target("release/tidings-bench"));
+        bench.args(arguments.split(' ')).arg("--quick");
+        bench.current_dir(workspace.root());
+        steps.run(name, bench.env("TIDINGS_BIN", &optimised));
+    }
+    steps.attempt("rest of the other builds", || {
+        separate_builds
+            .into_iter()
+            .for_each(BackgroundBuild::finish);
+        Ok(())
+    });
     vrl_step(workspace, &mut steps);
     steps.test("ring under loom", &mut loom(workspace, &["--", "loom"]));
     steps.test(
@@ -117,12 +124,6 @@ pub fn test(workspace: &Workspace) -> ExitCode {
             .arg("--seconds")
             .arg(SIMULATION_SECONDS.to_string()),
     );
-    for (name, arguments) in BENCH_SMOKES {
-        let mut bench = Command::new(workspace.target("release/tidings-bench"));
-        bench.args(arguments.split(' ')).arg("--quick");
-        bench.current_dir(workspace.root());
-        steps.run(name, bench.env("TIDINGS_BIN", &optimised));
-    }
     steps.run("a day in a cluster", &mut day_command(workspace));
     steps.finish()
 }
@@ -260,8 +261,9 @@ fn build_optimised(workspace: &Workspace) -> Result<()> {
 }
 
 fn optimised_build(workspace: &Workspace) -> Command {
-    // With the examples, the libraries have the same features as in the tests, and are not built again.
-    let build = "build --quiet --release --workspace --bin tidings --bin tidings-day --examples";
+    // With an example, the libraries have the same features as in the tests, and are not built again.
+    let build =
+        "build --quiet --release --workspace --bin tidings --bin tidings-day --example hot_paths";
     workspace.cargo(build.split(' '))
 }
 
