@@ -13,6 +13,8 @@ use crate::workspace::Workspace;
 const BUG_SEEDS: u32 = 400;
 /// The files and folders that are copied before a bug is planted.
 const COPIED: [&str; 4] = ["crates", "sim", "clippy.toml", "Cargo.toml"];
+/// Builds longer, and runs seeds faster.
+const OPTIMISED: &str = "--profile=long";
 
 /// A cargo command in the workspace of the simulation.
 pub fn cargo(workspace: &Workspace, command: &str) -> Command {
@@ -27,7 +29,7 @@ fn cargo_in(workspace: &Workspace, folder: &Path, command: &str) -> Command {
 /// Runs seeds.
 pub fn run(workspace: &Workspace, arguments: &[String]) -> Result<ExitCode> {
     let mut command = cargo(workspace, "run");
-    command.args(["--quiet", "--"]).args(arguments);
+    command.args([OPTIMISED, "--quiet", "--"]).args(arguments);
     let status = command.status().context("cannot run cargo")?;
     Ok(match status.success() {
         true => ExitCode::SUCCESS,
@@ -81,11 +83,13 @@ fn find(workspace: &Workspace, copy: &Path, patch: &Path) -> Result<()> {
         patch.display()
     );
     let sim = copy.join("sim");
-    let built = cargo_in(workspace, &sim, "build").arg("--quiet").status()?;
+    let built = cargo_in(workspace, &sim, "build")
+        .args([OPTIMISED, "--quiet"])
+        .status()?;
     ensure!(built.success(), "it does not build with the bug");
     let seeds = BUG_SEEDS.to_string();
     let output = cargo_in(workspace, &sim, "run")
-        .args(["--quiet", "--", "--seeds", &seeds])
+        .args([OPTIMISED, "--quiet", "--", "--seeds", &seeds])
         .output()?;
     let text = String::from_utf8_lossy(&output.stdout);
     let mut found = text.lines().skip_while(|line| !line.ends_with("FAILED"));
