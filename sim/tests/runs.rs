@@ -37,11 +37,14 @@ fn g1_g2_g3_g4_g5_g7_hold_without_faults() {
 /// G1 to G5, G7, compare-and-set and recovery, under faults. `cargo xtask sim --seeds N` runs many more seeds.
 #[test]
 fn g1_g2_g3_g4_g5_g7_hold_under_faults() {
-    let mut archived = 0;
-    for seed in 0..20 {
+    let archived_in = |seed| {
         let outcome = run(&Scenario::of(seed), &Trace::default());
         assert!(outcome.violations.is_empty(), "{:?}", outcome.violations);
-        archived += outcome.archived;
-    }
+        outcome.archived
+    };
+    let archived = std::thread::scope(|scope| {
+        let second_half = scope.spawn(|| (10..20).map(archived_in).sum::<u64>());
+        (0..10).map(archived_in).sum::<u64>() + second_half.join().unwrap()
+    });
     assert!(archived > 1_000, "frames leave the disks: {archived}");
 }

@@ -31,7 +31,9 @@ usage: cargo xtask COMMAND
 
   check                     run the linters of all languages; changes nothing
   fix                       apply what the linters can mend
-  test                      run every test
+  doc                       build the documentation of all crates; a broken link is an error
+  test                      run every test, except those under loom
+  loom                      run the ring of frames under every order of its atomic operations
   interop [FILTER]          run an agent against real clients and servers
   vrl                       compile and run the generated Vector configuration with Vector's own language
   bench [ARGS]              compare with the alternatives, in the profile of the packages
@@ -81,6 +83,8 @@ fn dispatch(arguments: &[String]) -> Result<ExitCode> {
         }
         ("check", []) => Ok(linters::check(&workspace)),
         ("fix", []) => Ok(linters::fix(&workspace)),
+        ("doc", []) => Ok(linters::doc(&workspace)),
+        ("loom", []) => Ok(recipes::loom(&workspace)),
         ("test", []) => Ok(recipes::test(&workspace)),
         ("interop", []) => recipes::interop(&workspace, None),
         ("interop", [filter]) => recipes::interop(&workspace, Some(filter)),

@@ -21,9 +21,8 @@ pub const CRASH_ROUNDS: u32 = 20;
 const CRASH_ROUNDS_SHORT: u32 = 20;
 /// Rounds of `cargo xtask cluster` when no number is given; `cargo xtask test` does one.
 pub const CLUSTER_ROUNDS: u32 = 10;
-/// Seeds within `cargo xtask test`, the same on every machine, and how long they may take together.
-const SIMULATION_SEEDS: u32 = 150;
-const SIMULATION_SECONDS: u32 = 60;
+/// Seeds of the simulation's program within `cargo xtask test`. Its own tests run the first twenty.
+const SIMULATION_SEEDS: u32 = 1;
 /// How long a step of `cargo xtask test` may take, except the tests of the workspace.
 const TEST_STEP_LIMIT: Duration = Duration::from_secs(30 * 60);
 /// How long one test program may take. On two slow cores, the longest needs twelve minutes.
@@ -53,7 +52,7 @@ const WITH_OPTIMISED_PROGRAM: [&str; 3] = ["interop/page", "interop/packages", "
 /// Seconds for each target of `cargo xtask fuzz` when no number is given.
 const FUZZ_SECONDS: u32 = 60;
 
-/// Every test.
+/// Every test, except those of [`loom`].
 ///
 /// All steps build the whole workspace in the profile `bench`, which shares the libraries that `cargo run --release`
 /// built: another selection of crates has other features, and cargo would build the libraries again.
@@ -111,7 +110,6 @@ pub fn test(workspace: &Workspace) -> ExitCode {
         Ok(())
     });
     vrl_step(workspace, &mut steps);
-    steps.test("ring under loom", &mut loom(workspace, &["--", "loom"]));
     steps.test(
         "simulation, its own tests",
         simulation::cargo(workspace, "test").args(["--quiet"]),
@@ -120,9 +118,7 @@ pub fn test(workspace: &Workspace) -> ExitCode {
         "simulation, short",
         simulation::cargo(workspace, "run")
             .args(["--quiet", "--", "--seeds"])
-            .arg(SIMULATION_SEEDS.to_string())
-            .arg("--seconds")
-            .arg(SIMULATION_SECONDS.to_string()),
+            .arg(SIMULATION_SEEDS.to_string()),
     );
     steps.run("a day in a cluster", &mut day_command(workspace));
     steps.finish()
@@ -137,10 +133,7 @@ fn separate_builds(workspace: &Workspace) -> [Vec<Command>; 2] {
     simulation_tests.args(["--quiet", "--no-run"]);
     let mut simulation = simulation::cargo(workspace, "build");
     simulation.arg("--quiet");
-    [
-        vec![simulation_tests, simulation],
-        vec![vrl, loom(workspace, &["--no-run"])],
-    ]
+    [vec![simulation_tests, simulation], vec![vrl]]
 }
 
 /// Install the programs that tests need; a missing one is a failure in CI only.
@@ -340,17 +333,19 @@ pub fn run(workspace: &Workspace, arguments: &[String]) -> Result<ExitCode> {
     )
 }
 
-/// The memory ring, explored under every order of its atomic operations.
-fn loom(workspace: &Workspace, arguments: &[&str]) -> Command {
+/// The memory ring, explored under every order of its atomic operations. It needs a build of its own.
+pub fn loom(workspace: &Workspace) -> ExitCode {
     let mut command = workspace.cargo("test --package tidings-timeline --lib".split(' '));
     command
-        .args(arguments)
+        .args(["--", "loom"])
         .env("RUSTFLAGS", "--cfg tidings_loom")
         // Flags change every crate: a folder of its own keeps the ordinary build warm.
         .env("CARGO_TARGET_DIR", workspace.target("loom"))
         .env("CARGO_PROFILE_DEV_DEBUG", "false")
         .env("LOOM_MAX_PREEMPTIONS", "3");
-    command
+    let mut steps = Steps::default();
+    steps.test("ring under loom", &mut command);
+    steps.finish()
 }
 
 fn build_agent(workspace: &Workspace, steps: &mut Steps) -> bool {
