@@ -31,9 +31,7 @@ usage: cargo xtask COMMAND
 
   check                     run the linters of all languages; changes nothing
   fix                       apply what the linters can mend
-  doc                       build the documentation of all crates; a broken link is an error
-  test                      run every test, except those under loom
-  loom                      run the ring of frames under every order of its atomic operations
+  test                      run every test
   interop [FILTER]          run an agent against real clients and servers
   vrl                       compile and run the generated Vector configuration with Vector's own language
   bench [ARGS]              compare with the alternatives, in the profile of the packages
@@ -83,8 +81,6 @@ fn dispatch(arguments: &[String]) -> Result<ExitCode> {
         }
         ("check", []) => Ok(linters::check(&workspace)),
         ("fix", []) => Ok(linters::fix(&workspace)),
-        ("doc", []) => Ok(linters::doc(&workspace)),
-        ("loom", []) => Ok(recipes::loom(&workspace)),
         ("test", []) => Ok(recipes::test(&workspace)),
         ("interop", []) => recipes::interop(&workspace, None),
         ("interop", [filter]) => recipes::interop(&workspace, Some(filter)),

@@ -26,7 +26,7 @@ const GO_MODULES: [&str; 4] = [
     "examples/node-failures",
 ];
 
-/// Check formatting, lints, types and licences; changes nothing.
+/// Check formatting, lints, types, licences and documentation; changes nothing.
 pub fn check(workspace: &Workspace) -> ExitCode {
     let mut steps = Steps::default();
     rust(workspace, &mut steps);
@@ -36,15 +36,6 @@ pub fn check(workspace: &Workspace) -> ExitCode {
     go(workspace, &mut steps, &python);
     web(workspace, &mut steps, &python);
     c(workspace, &mut steps);
-    steps.finish()
-}
-
-/// Build the documentation of all crates. It is not part of [`check`], because it takes minutes.
-pub fn doc(workspace: &Workspace) -> ExitCode {
-    let mut steps = Steps::default();
-    let rustdoc = "doc --profile bench --workspace --no-deps --document-private-items --quiet";
-    let mut rustdoc = workspace.cargo(rustdoc.split(' '));
-    steps.run("rustdoc", rustdoc.env("RUSTDOCFLAGS", "-D warnings"));
     steps.finish()
 }
 
@@ -78,6 +69,9 @@ fn rust(workspace: &Workspace, steps: &mut Steps) {
     // In the profile of the tests, whose build scripts and macros are compiled already.
     let clippy = "clippy --profile bench --workspace --all-targets --quiet -- -D warnings";
     steps.run("clippy", &mut workspace.cargo(clippy.split(' ')));
+    let rustdoc = "doc --profile bench --workspace --no-deps --document-private-items --quiet";
+    let mut rustdoc = workspace.cargo(rustdoc.split(' '));
+    steps.run("rustdoc", rustdoc.env("RUSTDOCFLAGS", "-D warnings"));
     steps.attempt("clippy: simulation", || {
         simulation.finish();
         run(&mut simulation_clippy(workspace))

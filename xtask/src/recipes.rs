@@ -21,12 +21,13 @@ pub const CRASH_ROUNDS: u32 = 20;
 const CRASH_ROUNDS_SHORT: u32 = 20;
 /// Rounds of `cargo xtask cluster` when no number is given; `cargo xtask test` does one.
 pub const CLUSTER_ROUNDS: u32 = 10;
-/// Seeds of the simulation's program within `cargo xtask test`. Its own tests run the first twenty.
-const SIMULATION_SEEDS: u32 = 1;
+/// Seeds within `cargo xtask test`, the same on every machine, and how long they may take together.
+const SIMULATION_SEEDS: u32 = 150;
+const SIMULATION_SECONDS: u32 = 60;
 /// How long a step of `cargo xtask test` may take, except the tests of the workspace.
 const TEST_STEP_LIMIT: Duration = Duration::from_secs(30 * 60);
 /// How long one test program may take. On two slow cores, the longest needs twelve minutes.
-const TEST_PROGRAM_LIMIT: Duration = Duration::from_secs(25 * 60);
+const TEST_PROGRAM_LIMIT: Duration = Duration::from_secs(15 * 60);
 /// The comparisons, each as short as it can be: that they work, not what they say.
 const BENCH_SMOKES: [(&str, &str); 10] = [
     ("bench, smoke", "--peers tidings"),
@@ -52,7 +53,7 @@ const WITH_OPTIMISED_PROGRAM: [&str; 3] = ["interop/page", "interop/packages", "
 /// Seconds for each target of `cargo xtask fuzz` when no number is given.
 const FUZZ_SECONDS: u32 = 60;
 
-/// Every test, except those of [`loom`].
+/// Every test.
 ///
 /// All steps build the whole workspace in the profile `bench`, which shares the libraries that `cargo run --release`
 /// built: another selection of crates has other features, and cargo would build the libraries again.
@@ -110,6 +111,7 @@ pub fn test(workspace: &Workspace) -> ExitCode {
         Ok(())
     });
     vrl_step(workspace, &mut steps);
+    steps.test("ring under loom", &mut loom(workspace, &["--", "loom"]));
     steps.test(
         "simulation, its own tests",
         simulation::cargo(workspace, "test").args(["--quiet"]),
@@ -118,7 +120,9 @@ pub fn test(workspace: &Workspace) -> ExitCode {
         "simulation, short",
         simulation::cargo(workspace, "run")
             .args(["--quiet", "--", "--seeds"])
-            .arg(SIMULATION_SEEDS.to_string()),
+            .arg(SIMULATION_SEEDS.to_string())
+            .arg("--seconds")
+            .arg(SIMULATION_SECONDS.to_string()),
     );
     steps.run("a day in a cluster", &mut day_command(workspace));
     steps.finish()
@@ -133,7 +137,10 @@ fn separate_builds(workspace: &Workspace) -> [Vec<Command>; 2] {
     simulation_tests.args(["--quiet", "--no-run"]);
     let mut simulation = simulation::cargo(workspace, "build");
     simulation.arg("--quiet");
-    [vec![simulation_tests, simulation], vec![vrl]]
+    [
+        vec![simulation_tests, simulation],
+        vec![vrl, loom(workspace, &["--no-run"])],
+    ]
 }
 
 /// Install the programs that tests need; a missing one is a failure in CI only.
@@ -333,19 +340,17 @@ pub fn run(workspace: &Workspace, arguments: &[String]) -> Result<ExitCode> {
     )
 }
 
-/// The memory ring, explored under every order of its atomic operations. It needs a build of its own.
-pub fn loom(workspace: &Workspace) -> ExitCode {
+/// The memory ring, explored under every order of its atomic operations.
+fn loom(workspace: &Workspace, arguments: &[&str]) -> Command {
     let mut command = workspace.cargo("test --package tidings-timeline --lib".split(' '));
     command
-        .args(["--", "loom"])
+        .args(arguments)
         .env("RUSTFLAGS", "--cfg tidings_loom")
         // Flags change every crate: a folder of its own keeps the ordinary build warm.
         .env("CARGO_TARGET_DIR", workspace.target("loom"))
         .env("CARGO_PROFILE_DEV_DEBUG", "false")
         .env("LOOM_MAX_PREEMPTIONS", "3");
-    let mut steps = Steps::default();
-    steps.test("ring under loom", &mut command);
-    steps.finish()
+    command
 }
 
 fn build_agent(workspace: &Workspace, steps: &mut Steps) -> bool {
