@@ -47,6 +47,8 @@ const BENCH_SMOKES: [(&str, &str); 10] = [
 /// The folder in `target` for programs of the profile `release`. In `target/release`, those of the profile `bench`
 /// replace them.
 const OPTIMISED: &str = "optimised";
+/// Crates that take long to optimise, and through which the tests of the optimised program send few events.
+const LEFT_UNOPTIMISED: [&str; 5] = ["gossip", "logs", "serf-agent", "serf-node", "serf-rpc"];
 /// Test programs that move many events or package the program. They run the optimised program, which is several times
 /// as fast, but has no debug assertions.
 const WITH_OPTIMISED_PROGRAM: [&str; 3] = ["interop/page", "interop/packages", "interop/disk"];
@@ -264,7 +266,13 @@ fn optimised_build(workspace: &Workspace) -> Command {
     // With an example, the libraries have the same features as in the tests, and are not built again.
     let build =
         "build --quiet --release --workspace --bin tidings --bin tidings-day --example hot_paths";
-    workspace.cargo(build.split(' '))
+    let mut build = workspace.cargo(build.split(' '));
+    for package in LEFT_UNOPTIMISED {
+        build.arg(format!(
+            "--config=profile.release.package.tidings-{package}.opt-level=0"
+        ));
+    }
+    build
 }
 
 /// Long fuzzing with cargo-fuzz; the short form on stable is part of [`test()`].
