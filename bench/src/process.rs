@@ -8,10 +8,12 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
+use std::ops::Range;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -350,18 +352,36 @@ fn kib_in(text: &str, name: &str) -> Option<u64> {
     Some(kib * 1024)
 }
 
+/// The ports of servers: below those that Linux gives to outgoing connections and to port 0.
+const PORTS: Range<u16> = 11_000..19_000;
+
+/// The distance between the first ports of two runs with consecutive process IDs. The golden section of [`PORTS`]
+/// keeps concurrent runs far apart.
+const RUN_STRIDE: u64 = 4_943;
+
+/// An address with a port that is free for TCP and UDP. A port repeats only after all others were tried.
+pub fn free_address_at(ip: Ipv4Addr) -> Result<SocketAddr> {
+    static TRIED: AtomicU64 = AtomicU64::new(0);
+    let count = u64::from(PORTS.end - PORTS.start);
+    let first = u64::from(std::process::id()) * RUN_STRIDE;
+    for _ in PORTS {
+        let number = first + TRIED.fetch_add(1, Ordering::Relaxed);
+        let address = SocketAddr::from((ip, PORTS.start + u16::try_from(number % count)?));
+        if TcpListener::bind(address).is_ok() && UdpSocket::bind(address).is_ok() {
+            return Ok(address);
+        }
+    }
+    bail!("{ip} has no free port")
+}
+
 /// A loopback address with a port that is free now.
 pub fn free_address() -> Result<SocketAddr> {
-    let listener = TcpListener::bind("127.0.0.1:0").context("find a free port")?;
-    Ok(listener.local_addr()?)
+    free_address_at(Ipv4Addr::LOCALHOST)
 }
 
 /// `count` loopback addresses with different ports that are free now.
 pub fn free_addresses(count: usize) -> Result<Vec<SocketAddr>> {
-    let bind = |_| TcpListener::bind("127.0.0.1:0").context("find a free port");
-    let listeners: Vec<TcpListener> = (0..count).map(bind).collect::<Result<_>>()?;
-    let addresses = listeners.iter().map(|listener| Ok(listener.local_addr()?));
-    addresses.collect()
+    (0..count).map(|_| free_address()).collect()
 }
 
 #[cfg(test)]

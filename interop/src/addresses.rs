@@ -1,14 +1,20 @@
 //! Unused addresses, for programs that need theirs before they start.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::ops::Range;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use anyhow::{Context, Result};
+use anyhow::{Result, ensure};
 
-/// How many ports to try. Each must be free for UDP as well as TCP.
-const TRIES: usize = 100;
+/// Below the ports that Linux gives to outgoing connections and to port 0, and below those of Nomad's tasks and of
+/// the S3 servers.
+const PORTS: Range<u16> = 11_000..19_000;
 
-/// A loopback address that no other test uses.
+/// Spreads the first ports of processes over [`PORTS`]. A prime, so that processes with the same IP addresses start at
+/// different ports: their IDs differ by a multiple of 50,000.
+const PROCESS_MODULUS: u32 = 7_993;
+
+/// A loopback address of this process. The addresses repeat after 250 calls.
 pub fn unused_ip() -> Ipv4Addr {
     static TAKEN: AtomicU32 = AtomicU32::new(0);
     let process = std::process::id();
@@ -23,16 +29,41 @@ pub fn unused_ip() -> Ipv4Addr {
     )
 }
 
-/// An address with a port that is free for UDP and TCP.
+/// An address with a port that is free for UDP and TCP. A process never gets the same port twice, whatever the IP
+/// address.
 ///
 /// # Errors
 /// When there is none.
 pub fn unused_address(ip: Ipv4Addr) -> Result<SocketAddr> {
-    let free = |_| {
-        let listener = TcpListener::bind((ip, 0)).ok()?;
-        let address = listener.local_addr().ok()?;
-        UdpSocket::bind(address).ok().map(|_| address)
-    };
-    let found = (0..TRIES).find_map(free);
-    found.with_context(|| format!("{ip} has no free port"))
+    static TRIED: AtomicU32 = AtomicU32::new(0);
+    let count = u32::from(PORTS.end - PORTS.start);
+    let first = std::process::id() % PROCESS_MODULUS;
+    loop {
+        let number = TRIED.fetch_add(1, Ordering::Relaxed);
+        ensure!(number < count, "{ip} has no free port");
+        let port = PORTS.start + u16::try_from((first + number) % count)?;
+        let address = SocketAddr::from((ip, port));
+        if TcpListener::bind(address).is_ok() && UdpSocket::bind(address).is_ok() {
+            return Ok(address);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn thousands_of_calls_give_distinct_addresses() {
+        let shared = unused_ip();
+        let mut addresses = BTreeSet::new();
+        for _ in 0..1_500 {
+            for ip in [shared, unused_ip()] {
+                let address = unused_address(ip).unwrap();
+                assert!(addresses.insert(address), "{address} was given twice");
+            }
+        }
+    }
 }

@@ -12,6 +12,7 @@ use serde_json::json;
 
 use super::requests::{event, publish, wait_until};
 use crate::agent::{self, add_webhook};
+use crate::process::free_address;
 use crate::webhook_receiver;
 
 /// Threads that add webhooks at the same time.
@@ -148,8 +149,8 @@ struct FailingEndpoints {
 
 impl FailingEndpoints {
     fn new() -> Result<FailingEndpoints> {
-        // The listener is dropped at once, so the address refuses connections.
-        let refusing = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+        // No listener gets this port by binding port 0, so the address refuses connections.
+        let refusing = free_address()?;
         let silent = TcpListener::bind("127.0.0.1:0")?;
         Ok(FailingEndpoints { refusing, silent })
     }

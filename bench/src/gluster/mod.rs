@@ -16,7 +16,6 @@ mod isolation;
 mod recorded;
 mod report;
 
-use std::net::UdpSocket;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -24,7 +23,7 @@ use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
 
 use crate::data_folder::Disk;
-use crate::process::stop_servers_on_signals;
+use crate::process::{free_address, stop_servers_on_signals};
 use crate::run_options::RunOptions;
 use daemon::{Daemon, DaemonKind, Programs};
 use report::Report;
@@ -75,10 +74,7 @@ enum Workload {
 /// Runs the selected workloads, and prints a table.
 pub fn run(options: &Options) -> Result<ExitCode> {
     let (kinds, address) = match options.alone {
-        true => (
-            &[DaemonKind::Tidings][..],
-            UdpSocket::bind("127.0.0.1:0")?.local_addr()?,
-        ),
+        true => (&[DaemonKind::Tidings][..], free_address()?),
         false => (&DaemonKind::ALL[..], daemon::GLUSTER_ADDRESS),
     };
     let programs = Programs {

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -12,7 +12,7 @@ use futures_util::StreamExt;
 use tidings_serf_rpc::wire::EventRecord;
 use tidings_serf_rpc::{Client, Records};
 
-use crate::process::{START_LIMIT, Server};
+use crate::process::{START_LIMIT, Server, free_address_at};
 
 /// How long the members of a new pool may take to find each other.
 const TOGETHER_LIMIT: Duration = Duration::from_secs(60);
@@ -181,10 +181,7 @@ fn free_address(number: usize) -> Result<SocketAddr> {
     let run = std::process::id();
     let last = u8::try_from(number + 1).context("at most 254 members")?;
     let ip = Ipv4Addr::new(127, 1 + (run >> 8 & 0x7f) as u8, run as u8, last);
-    let listener = TcpListener::bind((ip, 0)).context("find a free port")?;
-    let address = listener.local_addr()?;
-    UdpSocket::bind(address).context("find a port that is free for UDP, too")?;
-    Ok(address)
+    free_address_at(ip)
 }
 
 /// Waits for the next event of a stream.

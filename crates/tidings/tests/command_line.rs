@@ -18,8 +18,12 @@ fn stderr(output: &Output) -> String {
 
 /// An address on which nothing listens.
 fn unused_address() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    listener.local_addr().unwrap().to_string()
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let address = socket.local_addr().unwrap().to_string();
+    // The port stays bound until the process ends, so that nothing else gets it.
+    std::mem::forget(socket);
+    address
 }
 
 #[test]

@@ -12,7 +12,6 @@ mod transcript;
 
 use std::fs::File;
 use std::io::Write as _;
-use std::net::TcpListener;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
@@ -288,9 +287,10 @@ fn development_agent_in_a_pool_without_servers_has_a_timeline() {
 
 #[test]
 fn addresses_that_cannot_be_joined_are_reported_with_the_reason() {
-    let free = TcpListener::bind("127.0.0.1:0").unwrap();
-    let closed = free.local_addr().unwrap().to_string();
-    drop(free);
+    // The port stays bound, so that no other test can listen there.
+    let reserved = tokio::net::TcpSocket::new_v4().unwrap();
+    reserved.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let closed = reserved.local_addr().unwrap().to_string();
     let member = Member::start("old", &[]);
     let folder = tempfile::tempdir().unwrap();
     let join = ["--join", &member.address, &closed];

@@ -4,6 +4,7 @@ import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { copyFileSync, mkdirSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
+import { connect } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
 
@@ -231,10 +232,12 @@ test("another agent is used when one is unreachable or silent", async (t) => {
 });
 
 test("a subscription without an agent warns once and continues", async (t) => {
-  const closed = createServer().listen(0, "127.0.0.1");
-  await once(closed, "listening");
-  const addresses = `http://127.0.0.1:${closed.address().port}`;
-  closed.close();
+  // The local port of an open connection refuses connections, and no other program can listen there.
+  const { port } = new URL(await serve(t, () => {}));
+  const reserved = connect({ host: "127.0.0.1", port: Number(port), localAddress: "127.0.0.1" });
+  t.after(() => reserved.destroy());
+  await once(reserved, "connect");
+  const addresses = `http://127.0.0.1:${reserved.localPort}`;
   const warned = new Promise((resolve) => t.mock.method(console, "warn", resolve));
   const subscription = new Client({ addresses }).subscribe("Test");
   const next = subscription.next();

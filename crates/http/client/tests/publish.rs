@@ -91,9 +91,7 @@ async fn rejected_transaction_is_not_retried() {
 
 #[tokio::test]
 async fn publish_gives_up_after_retry_time() {
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    drop(listener);
+    let address = scripted::unused_address().await;
     let client = Client::new(ClientConfig {
         addresses: vec![ClientConfig::parse_address(&address).unwrap()],
         // Long enough for a second attempt on a busy machine.

@@ -287,10 +287,10 @@ async fn relay_forwards_state_reads_and_changes() {
     let error = in_time(put).await.unwrap_err();
     assert_eq!(error.code(), Some("outcome_unknown"), "{error}");
     agent.stop().await;
-    let unused = {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        listener.local_addr().unwrap()
-    };
+    // The port stays bound, so that no other test can listen there.
+    let reserved = tokio::net::TcpSocket::new_v4().unwrap();
+    reserved.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let unused = reserved.local_addr().unwrap();
     let agent = Agent::start(&spool, &[unused]).await;
     let put = agent.client.state_put("T", "k", &payload, &any);
     let error = in_time(put).await.unwrap_err();

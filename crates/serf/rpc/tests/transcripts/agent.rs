@@ -61,7 +61,7 @@ impl Agent {
 
     /// Starts a real Serf agent.
     pub async fn serf(settings: &Settings) -> Agent {
-        let (bind, rpc_addr) = (free_addr().await, free_addr().await);
+        let (bind, rpc_addr) = free_addrs().await;
         let mut agent = Command::new("serf");
         agent.args(["agent", "-node", "r1", "-tag", "role=web"]);
         agent.args(["-bind", &bind.to_string()]);
@@ -84,10 +84,13 @@ impl Agent {
     }
 }
 
-/// Finds a free port. Another process could take it before the agent does, but this is only for recording.
-async fn free_addr() -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    listener.local_addr().expect("an address")
+/// Finds two different free ports. Another process could take one before the agent does, but this is only for
+/// recording.
+async fn free_addrs() -> (SocketAddr, SocketAddr) {
+    let first = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let second = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let addr = |listener: &TcpListener| listener.local_addr().expect("an address");
+    (addr(&first), addr(&second))
 }
 
 impl Drop for Agent {
