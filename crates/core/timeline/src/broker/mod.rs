@@ -17,8 +17,8 @@ mod router;
 mod subscription;
 mod turn;
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
 use tidings_event::Index;
@@ -229,6 +229,8 @@ impl Broker {
 }
 
 #[cfg(test)]
+mod ring_tests;
+#[cfg(test)]
 mod tests;
-#[cfg(all(test, not(tidings_loom)))]
+#[cfg(test)]
 mod turn_tests;

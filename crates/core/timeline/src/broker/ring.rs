@@ -1,20 +1,12 @@
 use std::collections::VecDeque;
-#[cfg(not(tidings_loom))]
-use std::sync::{
-    Arc, RwLock,
-    atomic::{AtomicU64, Ordering},
-};
-
-#[cfg(tidings_loom)]
-use loom::sync::{
-    RwLock,
-    atomic::{AtomicU64, Ordering},
-};
-#[cfg(tidings_loom)]
-use std::sync::Arc;
+use std::ops::{Deref, DerefMut};
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, PoisonError};
 
 use tidings_event::Index;
 
+// The parent chooses them, because `ring_tests` compiles this file again with those of loom.
+use super::{AtomicU64, RwLock};
 use crate::FrameBatch;
 
 /// The newest batches of frames, up to a size limit; one writer, many readers.
@@ -122,128 +114,12 @@ impl Ring {
         RingRead::Batches(found)
     }
 
-    #[cfg(not(tidings_loom))]
-    fn read_lock(&self) -> std::sync::RwLockReadGuard<'_, Batches> {
+    fn read_lock(&self) -> impl Deref<Target = Batches> {
         // A panic of the writer stops the process, so no reader sees the lock poisoned.
-        self.batches
-            .read()
-            .unwrap_or_else(std::sync::PoisonError::into_inner)
+        self.batches.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    #[cfg(not(tidings_loom))]
-    fn write_lock(&self) -> std::sync::RwLockWriteGuard<'_, Batches> {
-        self.batches
-            .write()
-            .unwrap_or_else(std::sync::PoisonError::into_inner)
-    }
-
-    #[cfg(tidings_loom)]
-    fn read_lock(&self) -> loom::sync::RwLockReadGuard<'_, Batches> {
-        self.batches.read().expect("no panics in the model")
-    }
-
-    #[cfg(tidings_loom)]
-    fn write_lock(&self) -> loom::sync::RwLockWriteGuard<'_, Batches> {
-        self.batches.write().expect("no panics in the model")
-    }
-}
-
-#[cfg(all(test, tidings_loom))]
-mod loom_tests {
-    use loom::sync::{Condvar, Mutex};
-    use loom::thread;
-
-    use super::*;
-    use crate::broker::tests::frames;
-
-    /// Models `AtomicWaker`: wakes a registered waiter once, and ignores wake-ups without one.
-    #[derive(Default)]
-    struct Waiter {
-        state: Mutex<(bool, bool)>, // registered, woken
-        changed: Condvar,
-    }
-
-    impl Waiter {
-        fn register(&self) {
-            *self.state.lock().unwrap() = (true, false);
-        }
-        fn wake(&self) {
-            let mut state = self.state.lock().unwrap();
-            if std::mem::take(&mut state.0) {
-                state.1 = true;
-                self.changed.notify_one();
-            }
-        }
-        fn wait(&self) {
-            let mut state = self.state.lock().unwrap();
-            while !state.1 {
-                state = self.changed.wait(state).unwrap();
-            }
-        }
-    }
-
-    /// A writer appends and then wakes; a reader registers and then checks again. A lost wake-up would make
-    /// the reader wait forever, which the model detects. The reader sees every frame once, in order.
-    #[test]
-    fn loom_reader_never_misses_an_append() {
-        loom::model(|| {
-            let ring = loom::sync::Arc::new(Ring::new(Index::ZERO, usize::MAX));
-            let waiter = loom::sync::Arc::new(Waiter::default());
-            let writer = {
-                let (ring, waiter) = (ring.clone(), waiter.clone());
-                thread::spawn(move || {
-                    for first in [1, 2] {
-                        ring.push(frames(first, 1));
-                        waiter.wake();
-                    }
-                })
-            };
-            let mut cursor = Index::ZERO;
-            while cursor < Index(2) {
-                match ring.read(cursor.next(), usize::MAX) {
-                    RingRead::Batches(batches) => {
-                        for batch in batches {
-                            assert_eq!(batch.first, cursor.next());
-                            cursor = batch.last();
-                        }
-                        continue;
-                    }
-                    RingRead::Evicted => panic!("nothing is dropped"),
-                    RingRead::CaughtUp => {}
-                }
-                waiter.register();
-                if ring.newest() == cursor {
-                    waiter.wait();
-                }
-            }
-            writer.join().unwrap();
-        });
-    }
-
-    /// With room for only one batch, a reader gets the requested frame or the result `Evicted` or `CaughtUp`,
-    /// but never a later frame.
-    #[test]
-    fn loom_full_ring_never_skips_a_frame() {
-        loom::model(|| {
-            let ring = loom::sync::Arc::new(Ring::new(Index::ZERO, 1));
-            let writer = {
-                let ring = ring.clone();
-                thread::spawn(move || {
-                    for first in [1, 2, 3] {
-                        ring.push(frames(first, 1));
-                    }
-                })
-            };
-            for wanted in [1, 2] {
-                let before = ring.newest();
-                match ring.read(Index(wanted), usize::MAX) {
-                    RingRead::Batches(batches) => assert_eq!(batches[0].first, Index(wanted)),
-                    RingRead::Evicted => assert!(ring.newest() > Index(wanted)),
-                    RingRead::CaughtUp => assert!(before < Index(wanted)),
-                }
-            }
-            writer.join().expect("no panics in the model");
-            assert_eq!((ring.oldest(), ring.newest()), (Index(3), Index(3)));
-        });
+    fn write_lock(&self) -> impl DerefMut<Target = Batches> {
+        self.batches.write().unwrap_or_else(PoisonError::into_inner)
     }
 }

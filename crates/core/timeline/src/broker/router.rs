@@ -294,7 +294,7 @@ impl Router {
     }
 }
 
-#[cfg(all(test, not(tidings_loom)))]
+#[cfg(test)]
 mod tests {
     use proptest::prelude::*;
     use tidings_event::RouteHash;

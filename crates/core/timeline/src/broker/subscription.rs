@@ -109,7 +109,7 @@ impl Subscription {
     }
 
     /// Size of the batches that it has taken from the ring and not yet filtered, and the number of its hints.
-    #[cfg(all(test, not(tidings_loom)))]
+    #[cfg(test)]
     pub(super) fn backlog(&self) -> (usize, usize) {
         let bytes = self.ready.iter().map(|batch| batch.bytes.len());
         (bytes.sum(), self.hints.len())

@@ -53,7 +53,6 @@ pub(super) fn frames(first: u64, count: usize) -> Arc<FrameBatch> {
     frames
 }
 
-#[cfg(not(tidings_loom))]
 pub(super) mod subscriptions {
     use std::sync::Mutex;
     use std::time::Duration;

@@ -100,7 +100,7 @@ impl Drop for Turn {
     }
 }
 
-#[cfg(all(test, not(tidings_loom)))]
+#[cfg(test)]
 mod tests {
     use std::task::Waker;
 
