@@ -11,6 +11,7 @@ pub mod dist;
 mod go;
 mod instructions;
 mod linters;
+mod linting_compiler;
 mod page;
 mod recipes;
 mod results;
@@ -51,8 +52,14 @@ usage: cargo xtask COMMAND
 
 /// Runs the command in the arguments of this process.
 pub fn main() -> ExitCode {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
-    match dispatch(&arguments) {
+    let arguments: Vec<_> = std::env::args_os().skip(1).collect();
+    let end = match arguments.split_first() {
+        Some((first, rest)) if linting_compiler::is_compiler(first) => {
+            linting_compiler::compile(first, rest)
+        }
+        _ => dispatch(&std::env::args().skip(1).collect::<Vec<_>>()),
+    };
+    match end {
         Ok(code) => code,
         Err(error) => {
             eprintln!("xtask: {error:#}");

@@ -5,10 +5,10 @@ use std::process::{Command, ExitCode};
 
 use anyhow::{Context, Result};
 
-use crate::background_build::{BackgroundBuild, Priority};
 use crate::commands::{output, run, succeeds};
 use crate::debian::find_packaged;
 use crate::go::{find_go, install_go_program};
+use crate::linting_compiler;
 use crate::page;
 use crate::simulation;
 use crate::steps::{Steps, is_ci};
@@ -64,24 +64,12 @@ fn rust(workspace: &Workspace, steps: &mut Steps) {
         let mut format = workspace.cargo(["fmt", "--all", "--check"]);
         steps.run(name, format.current_dir(workspace.path(folder)));
     }
-    // It uses the processor that the last crates of the workspace leave idle.
-    let simulation = BackgroundBuild::start(Priority::Lowest, vec![simulation_clippy(workspace)]);
-    // In the profile of the tests, whose build scripts and macros are compiled already.
-    let clippy = "clippy --profile bench --workspace --all-targets --quiet -- -D warnings";
-    steps.run("clippy", &mut workspace.cargo(clippy.split(' ')));
-    let rustdoc = "doc --profile bench --workspace --no-deps --document-private-items --quiet";
-    let mut rustdoc = workspace.cargo(rustdoc.split(' '));
-    steps.run("rustdoc", rustdoc.env("RUSTDOCFLAGS", "-D warnings"));
-    steps.attempt("clippy: simulation", || {
-        simulation.finish();
-        run(&mut simulation_clippy(workspace))
+    steps.attempt("clippy and rustdoc", || {
+        linting_compiler::check(&mut workspace.cargo_for_tests("build --bins --tests --examples"))
     });
-}
-
-fn simulation_clippy(workspace: &Workspace) -> Command {
-    let mut clippy = simulation::cargo(workspace, "clippy");
-    clippy.args("--all-targets --quiet -- -D warnings".split(' '));
-    clippy
+    steps.attempt("clippy and rustdoc: simulation", || {
+        linting_compiler::check(simulation::cargo(workspace, "build").args(["--bins", "--tests"]))
+    });
 }
 
 fn cargo_deny(workspace: &Workspace, steps: &mut Steps) {

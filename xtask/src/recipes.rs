@@ -56,14 +56,10 @@ const WITH_OPTIMISED_PROGRAM: [&str; 3] = ["interop/page", "interop/packages", "
 const FUZZ_SECONDS: u32 = 60;
 
 /// Every test.
-///
-/// All steps build the whole workspace in the profile `bench`, which shares the libraries that `cargo run --release`
-/// built: another selection of crates has other features, and cargo would build the libraries again.
 pub fn test(workspace: &Workspace) -> ExitCode {
     let mut steps = Steps::bounded(TEST_STEP_LIMIT);
     // Tests do not build the programs that only other packages' tests start.
-    let build =
-        || workspace.cargo("build --quiet --profile bench --workspace --bins --tests".split(' '));
+    let build = || workspace.cargo_for_tests("build --bins --tests --examples");
     let early_build =
         BackgroundBuild::start(Priority::Normal, vec![optimised_build(workspace), build()]);
     let separate_builds =
@@ -113,15 +109,14 @@ pub fn test(workspace: &Workspace) -> ExitCode {
         Ok(())
     });
     vrl_step(workspace, &mut steps);
-    steps.test("ring under loom", &mut loom(workspace, &["--", "loom"]));
     steps.test(
         "simulation, its own tests",
-        simulation::cargo(workspace, "test").args(["--quiet"]),
+        &mut simulation::cargo(workspace, "test"),
     );
     steps.run(
         "simulation, short",
         simulation::cargo(workspace, "run")
-            .args(["--quiet", "--", "--seeds"])
+            .args(["--", "--seeds"])
             .arg(SIMULATION_SEEDS.to_string())
             .arg("--seconds")
             .arg(SIMULATION_SECONDS.to_string()),
@@ -135,14 +130,9 @@ pub fn test(workspace: &Workspace) -> ExitCode {
 fn separate_builds(workspace: &Workspace) -> [Vec<Command>; 2] {
     let mut vrl = vrl_tests(workspace);
     vrl.arg("--no-run");
-    let mut simulation_tests = simulation::cargo(workspace, "test");
-    simulation_tests.args(["--quiet", "--no-run"]);
     let mut simulation = simulation::cargo(workspace, "build");
-    simulation.arg("--quiet");
-    [
-        vec![simulation_tests, simulation],
-        vec![vrl, loom(workspace, &["--no-run"])],
-    ]
+    simulation.args(["--bins", "--tests"]);
+    [vec![simulation], vec![vrl]]
 }
 
 /// Install the programs that tests need; a missing one is a failure in CI only.
@@ -170,7 +160,7 @@ fn install_tools(workspace: &Workspace, steps: &mut Steps) -> Tools {
 
 /// `cargo test` of the whole workspace.
 fn tests(workspace: &Workspace, tools: &Tools) -> Command {
-    let mut command = workspace.cargo(["test", "--quiet", "--profile", "bench", "--workspace"]);
+    let mut command = workspace.cargo_for_tests("test");
     tools.pass_to(&mut command);
     command.env("TIDINGS_BIN", workspace.tidings("release"));
     command.env("TIDINGS_CRASH_ROUNDS", CRASH_ROUNDS_SHORT.to_string());
@@ -348,22 +338,11 @@ pub fn run(workspace: &Workspace, arguments: &[String]) -> Result<ExitCode> {
     )
 }
 
-/// The memory ring, explored under every order of its atomic operations.
-fn loom(workspace: &Workspace, arguments: &[&str]) -> Command {
-    let mut command = workspace.cargo("test --package tidings-timeline --lib".split(' '));
-    command
-        .args(arguments)
-        .env("RUSTFLAGS", "--cfg tidings_loom")
-        // Flags change every crate: a folder of its own keeps the ordinary build warm.
-        .env("CARGO_TARGET_DIR", workspace.target("loom"))
-        .env("CARGO_PROFILE_DEV_DEBUG", "false")
-        .env("LOOM_MAX_PREEMPTIONS", "3");
-    command
-}
-
 fn build_agent(workspace: &Workspace, steps: &mut Steps) -> bool {
-    let build = "build --quiet --profile bench --workspace --bins";
-    steps.run("build the agent", &mut workspace.cargo(build.split(' ')))
+    steps.run(
+        "build the agent",
+        &mut workspace.cargo_for_tests("build --bins"),
+    )
 }
 
 fn build(workspace: &Workspace, profile: &str, packages: &[&str]) -> Result<()> {

@@ -6,6 +6,7 @@ use std::process::{Command, ExitCode};
 
 use anyhow::{Context, Result, bail, ensure};
 
+use crate::linting_compiler;
 use crate::steps::Steps;
 use crate::workspace::Workspace;
 
@@ -16,9 +17,12 @@ const COPIED: [&str; 4] = ["crates", "sim", "clippy.toml", "Cargo.toml"];
 /// Builds longer, and runs seeds faster.
 const OPTIMISED: &str = "--profile=long";
 
-/// A cargo command in the workspace of the simulation.
+/// A cargo command for the tests and the linters of the simulation.
 pub fn cargo(workspace: &Workspace, command: &str) -> Command {
-    cargo_in(workspace, &workspace.path("sim"), command)
+    let mut cargo = cargo_in(workspace, &workspace.path("sim"), command);
+    linting_compiler::use_in(&mut cargo);
+    cargo.arg("--quiet");
+    cargo
 }
 
 fn cargo_in(workspace: &Workspace, folder: &Path, command: &str) -> Command {
@@ -28,7 +32,7 @@ fn cargo_in(workspace: &Workspace, folder: &Path, command: &str) -> Command {
 
 /// Runs seeds.
 pub fn run(workspace: &Workspace, arguments: &[String]) -> Result<ExitCode> {
-    let mut command = cargo(workspace, "run");
+    let mut command = cargo_in(workspace, &workspace.path("sim"), "run");
     command.args([OPTIMISED, "--quiet", "--"]).args(arguments);
     let status = command.status().context("cannot run cargo")?;
     Ok(match status.success() {

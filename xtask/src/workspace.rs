@@ -6,6 +6,8 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
+use crate::linting_compiler;
+
 /// The repository and its target directory.
 pub struct Workspace {
     root: PathBuf,
@@ -67,6 +69,17 @@ impl Workspace {
         let mut command = cargo();
         command.current_dir(&self.root).args(arguments);
         command
+    }
+
+    /// A cargo command for the whole workspace in the profile of the tests.
+    ///
+    /// That profile shares the libraries that `cargo run --release` built. Another selection of crates has other
+    /// features, and cargo would build the libraries again.
+    pub fn cargo_for_tests(&self, command: &str) -> Command {
+        let mut cargo = self.cargo(command.split(' '));
+        cargo.args(["--quiet", "--profile", "bench", "--workspace"]);
+        linting_compiler::use_in(&mut cargo);
+        cargo
     }
 
     /// A cargo command in a separate workspace, which builds into the folder `target` of our target directory.

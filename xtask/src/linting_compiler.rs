@@ -1,0 +1,125 @@
+//! Lets the build of the tests run clippy and rustdoc as well.
+//!
+//! `cargo clippy` and `cargo doc` reuse nothing that a build has compiled: each checks all libraries and all our crates
+//! again. So cargo runs this program in place of the compiler for our own crates. It stores the warnings with each
+//! crate and repeats them in every later build, where [`check`] finds them.
+
+use std::ffi::{OsStr, OsString};
+use std::path::Path;
+use std::process::{Command, ExitCode, Stdio};
+
+use anyhow::{Context, Result, ensure};
+use serde::Deserialize;
+
+/// A line of cargo's output with `--message-format json`.
+#[derive(Deserialize)]
+struct Line {
+    message: Option<Diagnostic>,
+}
+
+#[derive(Deserialize)]
+struct Diagnostic {
+    rendered: String,
+}
+
+/// Makes a cargo command compile the crates of its workspace with this program.
+pub fn use_in(cargo: &mut Command) {
+    // Without it no lint would be found, so a path that cargo cannot run is better than none.
+    let program = std::env::current_exe().unwrap_or_else(|_| "xtask".into());
+    cargo.env("RUSTC_WORKSPACE_WRAPPER", program);
+}
+
+/// Runs a build that was prepared with [`use_in`], and fails if a crate has warnings.
+pub fn check(build: &mut Command) -> Result<()> {
+    build.args(["--keep-going", "--message-format", "json"]);
+    let built = build.stdin(Stdio::null()).stderr(Stdio::inherit());
+    let built = built.output().context("cannot run cargo")?;
+    let mut warnings = warnings(&String::from_utf8_lossy(&built.stdout));
+    // A library and its unit tests have the same ones.
+    warnings.sort();
+    warnings.dedup();
+    warnings.iter().for_each(|warning| print!("{warning}"));
+    ensure!(built.status.success(), "the build failed");
+    ensure!(warnings.is_empty(), "there are warnings, see above");
+    Ok(())
+}
+
+fn warnings(output: &str) -> Vec<String> {
+    let diagnostic = |line| serde_json::from_str::<Line>(line).ok()?.message;
+    let diagnostics = output.lines().filter_map(diagnostic);
+    diagnostics.map(|it| it.rendered).collect()
+}
+
+/// Whether this first argument of the program is the compiler, as cargo passes it to a wrapper.
+pub fn is_compiler(argument: &OsStr) -> bool {
+    Path::new(argument).file_stem() == Some("rustc".as_ref())
+}
+
+/// Compiles a crate with clippy, and checks its documentation.
+pub fn compile(rustc: &OsStr, arguments: &[OsString]) -> Result<ExitCode> {
+    let succeeds = |program: &str, arguments: &[OsString]| {
+        let path = Path::new(rustc).with_file_name(program);
+        let status = Command::new(path).args(arguments).status();
+        let remedy = "`rustup component add clippy` installs it";
+        let status = status.with_context(|| format!("cannot run {program}: {remedy}"))?;
+        anyhow::Ok(status.success())
+    };
+    if !succeeds("clippy-driver", &[&[rustc.to_owned()], arguments].concat())? {
+        return Ok(ExitCode::FAILURE);
+    }
+    if !is_documented(arguments) {
+        return Ok(ExitCode::SUCCESS);
+    }
+    // Nobody reads the pages. In a shared folder, each run would merge the search index of all crates.
+    let pages = std::env::temp_dir().join(format!("tidings-rustdoc-{}", std::process::id()));
+    let documented = succeeds("rustdoc", &rustdoc_arguments(arguments, &pages));
+    if pages.exists() {
+        std::fs::remove_dir_all(&pages)?;
+    }
+    Ok(match documented? {
+        true => ExitCode::SUCCESS,
+        false => ExitCode::FAILURE,
+    })
+}
+
+/// Whether the arguments compile a library or a program, as opposed to tests or a question about the compiler.
+fn is_documented(arguments: &[OsString]) -> bool {
+    let has = |wanted: &str| arguments.iter().any(|argument| argument == wanted);
+    has("--out-dir") && !has("--test")
+}
+
+/// rustdoc accepts the compiler's arguments, except those about its output.
+fn rustdoc_arguments(compiler: &[OsString], pages: &Path) -> Vec<OsString> {
+    let mut rustdoc = vec!["--document-private-items".into()];
+    let mut compiler = compiler.iter();
+    while let Some(argument) = compiler.next() {
+        if argument == "--out-dir" {
+            compiler.next();
+            rustdoc.extend([argument.clone(), pages.into()]);
+        } else if !argument.as_encoded_bytes().starts_with(b"--emit=") {
+            rustdoc.push(argument.clone());
+        }
+    }
+    rustdoc
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A build that prints this line and ends with this status.
+    fn build(line: &str, status: u8) -> Command {
+        let mut build = Command::new("sh");
+        build.args(["-c", &format!("echo '{line}'; exit {status}")]);
+        build
+    }
+
+    #[test]
+    fn check_fails_on_a_warning_and_on_a_failed_build() {
+        let finished = r#"{"reason":"build-finished","success":true}"#;
+        let warning = r#"{"reason":"compiler-message","message":{"rendered":"an example"}}"#;
+        assert!(check(&mut build(finished, 0)).is_ok());
+        assert!(check(&mut build(finished, 1)).is_err());
+        assert!(check(&mut build(warning, 0)).is_err());
+    }
+}

@@ -1,0 +1,42 @@
+//! The program as cargo's compiler, in a package of its own.
+
+use std::fs;
+use std::process::Command;
+
+use anyhow::Result;
+
+/// What cargo prints in two builds of this library. The second one compiles nothing.
+fn build_twice(library: &str) -> Result<[String; 2]> {
+    let folder = tempfile::tempdir()?;
+    let manifest = "package = { name = 'a', edition = '2024' }\nlib.path = 'a.rs'\n[workspace]";
+    fs::write(folder.path().join("Cargo.toml"), manifest)?;
+    fs::write(folder.path().join("a.rs"), library)?;
+    let build = || -> Result<String> {
+        let output = Command::new(env!("CARGO"))
+            .args(["build", "--quiet", "--offline", "--target-dir", "target"])
+            .current_dir(folder.path())
+            .env("RUSTC_WORKSPACE_WRAPPER", env!("CARGO_BIN_EXE_xtask"))
+            .output()?;
+        let printed = String::from_utf8(output.stderr)?;
+        assert!(output.status.success(), "{printed}");
+        Ok(printed)
+    };
+    Ok([build()?, build()?])
+}
+
+#[test]
+fn every_build_has_the_warnings_of_clippy_and_rustdoc() -> Result<()> {
+    let library =
+        "/// See [`absent`].\nfn private() -> u8 { return 1; }\npub fn a() -> u8 { private() }";
+    for printed in build_twice(library)? {
+        assert!(printed.contains("clippy::needless_return"), "{printed}");
+        assert!(printed.contains("unresolved link to `absent`"), "{printed}");
+    }
+    Ok(())
+}
+
+#[test]
+fn clean_crate_has_no_warnings() -> Result<()> {
+    assert_eq!(build_twice("/// See [`a`].\npub fn a() {}")?, ["", ""]);
+    Ok(())
+}
