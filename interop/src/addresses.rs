@@ -29,6 +29,12 @@ pub fn unused_ip() -> Ipv4Addr {
     )
 }
 
+/// Port 0 at an [`unused_ip`], for an agent that restarts in place. At 127.0.0.1, another test could get its port while
+/// it is down.
+pub fn restartable_address() -> SocketAddr {
+    SocketAddr::from((unused_ip(), 0))
+}
+
 /// An address with a port that is free for UDP and TCP. A process never gets the same port twice, whatever the IP
 /// address.
 ///

@@ -29,7 +29,7 @@ pub struct AgentOptions {
     pub config: String,
     /// The data directory. By default a new temporary one.
     pub data_dir: Option<PathBuf>,
-    /// Its HTTP address. By default a free one.
+    /// Its HTTP address. By default a free one. It listens for other servers at the same IP address.
     pub http: Option<SocketAddr>,
     /// The token that clients must send.
     pub token: Option<String>,
@@ -328,7 +328,7 @@ impl Agent {
     }
 
     /// Like [`Agent::restart`], but with the same addresses, which other processes know. Does not wait until it is
-    /// ready.
+    /// ready. Unless the agent has its own host, start it at a [`restartable_address`](crate::restartable_address).
     pub fn restart_in_place(&mut self) -> Result<()> {
         self.respawn(Some(self.address))?;
         self.await_listening()
@@ -458,7 +458,10 @@ struct ProcessOptions<'a> {
 impl ProcessOptions<'_> {
     /// Starts the process at the given addresses, or at free ones.
     fn spawn(&self, http: Option<SocketAddr>, peer: Option<SocketAddr>) -> Result<Child> {
-        let free = format!("{}:0", self.host.map_or("127.0.0.1", |(_, ip)| ip));
+        let free = match http {
+            Some(http) => SocketAddr::new(http.ip(), 0).to_string(),
+            None => format!("{}:0", self.host.map_or("127.0.0.1", |(_, ip)| ip)),
+        };
         let text = |address: Option<SocketAddr>| {
             address.map_or_else(|| free.clone(), |address| address.to_string())
         };

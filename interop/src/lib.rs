@@ -25,7 +25,7 @@ mod programs;
 mod recorded;
 mod tmpfs;
 
-pub use addresses::{unused_address, unused_ip};
+pub use addresses::{restartable_address, unused_address, unused_ip};
 pub use agent::{Agent, AgentOptions, tidings};
 pub use http::{
     Response, Stream, StreamRejected, connect, connect_within, request, request_within,

@@ -9,7 +9,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use tidings_interop::{Agent, AgentOptions, Response, Tmpfs, process, tidings};
+use tidings_interop::{
+    Agent, AgentOptions, Response, Tmpfs, process, restartable_address, tidings,
+};
 
 fn event(number: usize) -> String {
     json!({ "Events": [{ "Topic": "Disk", "Type": "Written", "Key": number.to_string(),
@@ -122,6 +124,7 @@ fn agent_that_waits_for_space_uses_a_renewed_token() -> Result<()> {
     let mut agent = Agent::start_with(AgentOptions {
         config: "[store]\nreserve_bytes = \"16MiB\"\n".into(),
         data_dir: Some(disk.path().join("data")),
+        http: Some(restartable_address()),
         token: Some(old.into()),
         ..AgentOptions::default()
     })?;
@@ -146,6 +149,7 @@ fn g2_agent_starts_on_a_full_disk_and_accepts_events_once_there_is_space() -> Re
     let mut agent = Agent::start_with(AgentOptions {
         config: "[store]\nreserve_bytes = \"16MiB\"\nsegment_bytes = \"1MiB\"\n".into(),
         data_dir: Some(disk.path().join("data")),
+        http: Some(restartable_address()),
         ..AgentOptions::default()
     })?;
     let mut acknowledged: Vec<usize> = (0..1_000).collect();

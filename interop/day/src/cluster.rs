@@ -13,7 +13,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tidings_generator::Team;
-use tidings_interop::{Agent, AgentOptions, Response, request};
+use tidings_interop::{Agent, AgentOptions, Response, request, restartable_address};
 
 pub const SERVERS: usize = 3;
 /// The number of the relay, after those of the servers.
@@ -84,6 +84,7 @@ impl Cluster {
                     .map(str::to_owned)
                     .chain(joins.clone())
                     .collect(),
+                http: Some(restartable_address()),
                 has_peers: true,
                 ..AgentOptions::default()
             })?;

@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use serde_json::Value;
 
+use crate::addresses::restartable_address;
 use crate::agent::{Agent, AgentOptions};
 use crate::http::request_within;
 use crate::network::{NamespaceGuard, Network};
@@ -180,6 +181,7 @@ impl Cluster {
             config: self.config.clone(),
             data_dir,
             arguments,
+            http: self.network.is_none().then(restartable_address),
             has_peers: true,
             host: self.host(number),
             ..AgentOptions::default()
@@ -193,6 +195,7 @@ impl Cluster {
         self.relays.push(Agent::start_with(AgentOptions {
             config: self.config.clone(),
             arguments: self.name_and_joins(&format!("relay-{number}")),
+            http: self.network.is_none().then(restartable_address),
             host: self.host(self.servers.len() + number),
             ..AgentOptions::default()
         })?);

@@ -9,7 +9,9 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use tidings_interop::cluster::{wait_for, wait_within};
-use tidings_interop::{Agent, AgentOptions, Response, process, request_within, tidings};
+use tidings_interop::{
+    Agent, AgentOptions, Response, process, request_within, restartable_address, tidings,
+};
 
 /// The token of the servers, which permits everything.
 pub const TOKEN: &str = "the-token-of-the-servers-with-an-archive";
@@ -83,6 +85,7 @@ impl Servers {
             data_dir,
             token: Some(TOKEN.to_owned()),
             arguments: flags.split(' ').map(str::to_owned).collect(),
+            http: Some(restartable_address()),
             has_peers: true,
             ..AgentOptions::default()
         })?);

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use tidings_interop::{Agent, AgentOptions, tidings};
+use tidings_interop::{Agent, AgentOptions, restartable_address, tidings};
 
 /// How long to wait, far longer than anything takes.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -23,6 +23,7 @@ pub fn start() -> Result<(Agent, TempDir)> {
     );
     let agent = Agent::start_with(AgentOptions {
         config,
+        http: Some(restartable_address()),
         ..AgentOptions::default()
     })?;
     Ok((agent, folder))

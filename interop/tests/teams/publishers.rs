@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tidings_interop::{Agent, request};
 
 use crate::support::{
-    Token, create_token, event, guarded, history, manage, send, start_relay,
+    Token, create_token, event, guarded, history, manage, restartable, send, start_relay,
     start_server_and_relay, team_token, wait_until,
 };
 
@@ -96,7 +96,8 @@ fn events_name_the_token_that_published_them() -> Result<()> {
 
 #[test]
 fn spooled_event_keeps_its_publisher_across_a_restart() -> Result<()> {
-    let (mut server, mut relay) = start_server_and_relay()?;
+    let mut server = Agent::start_with(restartable())?;
+    let mut relay = start_relay(&server, &[&server], guarded())?;
     let team = team_token(&server, "team", &["a"])?;
     send(
         &relay.agent,

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 use serde_json::Value;
-use tidings_interop::{Agent, AgentOptions, process, tidings};
+use tidings_interop::{Agent, AgentOptions, process, restartable_address, tidings};
 
 use crate::support::{TOKEN, event, guarded, send, start_relay, team_token, wait_until};
 
@@ -20,6 +20,7 @@ fn start_cluster() -> Result<Vec<Agent>> {
                 .into_iter()
                 .chain(joins)
                 .collect(),
+            http: Some(restartable_address()),
             has_peers: true,
             token: Some(TOKEN.to_owned()),
             ..AgentOptions::default()

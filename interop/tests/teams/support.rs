@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
-use tidings_interop::{Agent, AgentOptions, Response, request};
+use tidings_interop::{Agent, AgentOptions, Response, request, restartable_address};
 
 /// The agents' own token.
 pub const TOKEN: &str = "the-token-of-all-agents";
@@ -35,6 +35,14 @@ pub fn guarded() -> AgentOptions {
         token: Some(TOKEN.to_owned()),
         arguments: arguments.map(str::to_owned).into(),
         ..AgentOptions::default()
+    }
+}
+
+/// Like [`guarded`], for an agent that restarts in place.
+pub fn restartable() -> AgentOptions {
+    AgentOptions {
+        http: Some(restartable_address()),
+        ..guarded()
     }
 }
 

@@ -4,18 +4,18 @@ use anyhow::Result;
 use serde_json::json;
 use tidings_interop::Agent;
 
-use crate::support::{TOKEN, event, guarded, send, start_relay, wait_until};
+use crate::support::{TOKEN, event, restartable, send, start_relay, wait_until};
 
 #[test]
 fn handler_of_a_relay_gets_every_event_since_its_start() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let handled = folder.path().join("handled");
-    let mut options = guarded();
+    let mut options = restartable();
     let handler = format!("topic:T=echo $TIDINGS_KEY >> {}", handled.display());
     options
         .arguments
         .extend(["--event-handler".to_owned(), handler]);
-    let mut server = Agent::start_with(guarded())?;
+    let mut server = Agent::start_with(restartable())?;
     server.publish(&[event("a", "old")])?;
     let mut relay = start_relay(&server, &[&server], options)?;
     server.stop()?;
