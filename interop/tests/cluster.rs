@@ -6,7 +6,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use tidings_interop::cluster::{Cluster, ClusterOptions, Load, rounds, verify};
+use tidings_interop::cluster::{Cluster, ClusterOptions, Load, rounds, verify, wait_for};
 
 /// Number of events that must be acknowledged between two faults.
 const EVENTS_PER_STEP: u64 = 150;
@@ -57,6 +57,13 @@ fn g4_g5_relays_find_the_replacement_of_a_dead_leader() -> Result<()> {
     // The default name is already in use.
     cluster.launch_server_named("new", 3)?;
     cluster.servers[2].await_ready()?;
+    // Without its vote, the cluster would not survive the next kill. The removal waits for the end of the promotion.
+    wait_for("the new server to become a voter", || {
+        let status = cluster.servers[0].get_json("/v1/status")?;
+        let mut servers = status["Servers"].as_array().into_iter().flatten();
+        let is_voter = servers.any(|it| it["Name"] == "new" && it["Role"] == "voter");
+        Ok(is_voter.then_some(()))
+    })?;
     let target = format!("/v1/servers/server-{leader}");
     let removed = cluster.servers[0].request("DELETE", &target, &[], b"")?;
     ensure!(removed.status == 200, "{}", removed.text());

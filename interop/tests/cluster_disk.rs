@@ -58,7 +58,10 @@ fn g1_g2_leader_with_full_disk_is_replaced_and_recovers() -> Result<()> {
     for _ in 0..rounds()? {
         let leader = cluster.leader()?;
         disks[leader].fill(0)?;
-        // The other servers have space, so one of them becomes the leader and accepts events.
+        // The other servers have space, so one of them becomes the leader and accepts events. That takes seconds,
+        // in which the relays may spool any number of events.
+        let others: Vec<usize> = (0..3).filter(|it| *it != leader).collect();
+        cluster.leader_among(&others)?;
         load.await_accepted(4 * EVENTS_PER_STEP)?;
         ensure!(
             cluster.leader()? != leader,

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
+use tidings_interop::cluster::wait_for;
 use tidings_interop::{
     Agent, AgentOptions, Response, Tmpfs, process, restartable_address, tidings,
 };
@@ -90,6 +91,11 @@ fn g2_agent_with_full_disk_rejects_new_events_and_keeps_old() -> Result<()> {
     }
 
     disk.fill(1 << 20)?;
+    // The agent caches the free space briefly. A fast publisher could use up the rest meanwhile.
+    wait_for("the agent to notice the full disk", || {
+        let ready = agent.request("GET", "/v1/health/ready", &[], b"")?;
+        Ok(ready.text().contains("the disk is full").then_some(()))
+    })?;
     let (more, rejection) = publish_until_rejected(&agent, 100, 10_000)?;
     acknowledged.extend(more);
     assert_eq!(rejection.error_code()?, "disk_full", "{}", rejection.text());

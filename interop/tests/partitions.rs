@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use tidings_interop::Link;
-use tidings_interop::cluster::{Cluster, ClusterOptions, Load, rounds, verify};
+use tidings_interop::cluster::{Cluster, ClusterOptions, Load, rounds, verify, wait_for};
 
 /// Number of events that must be acknowledged between two faults.
 const EVENTS_PER_STEP: u64 = 150;
@@ -68,7 +68,14 @@ fn g1_g2_g4_one_way_partitions_do_not_stop_the_cluster() -> Result<()> {
         }
         load.await_accepted(EVENTS_PER_STEP)?;
         cluster.network()?.heal();
-        load.await_accepted(EVENTS_PER_STEP)?;
+        // The election must be over, and all servers connected again. Spooled events show neither.
+        load.await_recorded(EVENTS_PER_STEP)?;
+        let newest = wait_for("the leader's status", || {
+            Ok(cluster.status(cluster.leader()?).map(|it| it.newest))
+        })?;
+        for server in 0..cluster.servers.len() {
+            cluster.await_frame(server, newest)?;
+        }
 
         // A Raft follower receives nothing from the other servers, but can still send to them. It must not cause one
         // election after another.
