@@ -133,7 +133,9 @@ impl Load {
 
     /// Number of events that a relay acknowledged from its spool.
     pub fn spooled(&self) -> u64 {
-        self.accepted.load(Ordering::Relaxed) - self.recorded()
+        // Read first, because publishers increase it last.
+        let recorded = self.recorded.load(Ordering::Acquire);
+        self.accepted.load(Ordering::Relaxed) - recorded
     }
 
     /// Stops the publishers, publishes the last event, and waits until every subscriber has received it.

@@ -53,10 +53,11 @@ impl Publisher {
             let id = PublisherLog::event_id(&self.name, log.acknowledgements.len());
             let acknowledgement = publish(&id, &self.addresses, &mut address)?;
             log.acknowledgements.push(acknowledgement);
-            if acknowledgement != Acknowledgement::Spooled {
-                self.recorded.fetch_add(1, Ordering::Relaxed);
-            }
+            // In this order, `recorded` never exceeds `accepted`.
             self.accepted.fetch_add(1, Ordering::Relaxed);
+            if acknowledgement != Acknowledgement::Spooled {
+                self.recorded.fetch_add(1, Ordering::Release);
+            }
             sleep(PAUSE);
         }
         Ok(log)
