@@ -39,6 +39,10 @@ struct Faults {
     at: AtomicU64,
     /// Delay in milliseconds before each chunk of a large transfer.
     delay_ms: AtomicU64,
+    /// Bytes that all large transfers together have sent.
+    large_bytes: AtomicU64,
+    /// Large transfers pause once `large_bytes` reaches this number, unless it is 0.
+    pause_at: AtomicU64,
 }
 
 impl Drop for Proxy {
@@ -93,6 +97,15 @@ impl Proxy {
         let delay = delay.as_millis() as u64;
         self.faults.delay_ms.store(delay, Ordering::SeqCst);
     }
+
+    /// Pauses large transfers after about `bytes` bytes in total, until [`Proxy::resume`].
+    pub fn pause_after(&self, bytes: u64) {
+        self.faults.pause_at.store(bytes, Ordering::SeqCst);
+    }
+
+    pub fn resume(&self) {
+        self.faults.pause_at.store(0, Ordering::SeqCst);
+    }
 }
 
 async fn run(
@@ -139,8 +152,15 @@ async fn carry(from: TcpStream, to: TcpStream, faults: &Faults) {
                 buffer[read / 2] ^= 1;
             }
             let delay = faults.delay_ms.load(Ordering::SeqCst);
-            if delay > 0 && carried > 4 * BUFFER_BYTES as u64 {
+            let is_large = carried > 4 * BUFFER_BYTES as u64;
+            if delay > 0 && is_large {
                 time::sleep(Duration::from_millis(delay)).await;
+            }
+            if is_large {
+                let sent = faults.large_bytes.fetch_add(read as u64, Ordering::SeqCst);
+                while (1..=sent).contains(&faults.pause_at.load(Ordering::SeqCst)) {
+                    time::sleep(Duration::from_millis(5)).await;
+                }
             }
             if to_writer.write_all(&buffer[..read]).await.is_err() {
                 return;

@@ -1,9 +1,11 @@
 use std::{
     collections::BTreeMap,
+    future::poll_fn,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
+    task::Poll,
     time::Duration,
 };
 
@@ -86,7 +88,7 @@ async fn g1_restore_survives_leader_changes_on_all_servers() {
             published
         }
     });
-    let restoring = tokio::spawn({
+    let mut restoring = Box::pin({
         let coordinator = coordinator.clone();
         async move {
             let scope = RestoreScope::OwnTimeline;
@@ -96,13 +98,20 @@ async fn g1_restore_survives_leader_changes_on_all_servers() {
         }
     });
     let begun = newest.get() + 100;
-    until("the restore has started", || {
-        coordinator.state().index.get() > begun
-    })
-    .await;
-    assert!(!restoring.is_finished(), "too fast to interrupt");
+    // The restore proposes its next group only when it is polled, so it cannot finish while this thread is stalled.
+    let started = poll_fn(|context| {
+        if let Poll::Ready(result) = restoring.as_mut().poll(context) {
+            panic!("too fast to interrupt: {:?}", result.err());
+        }
+        match coordinator.state().index.get() > begun {
+            true => Poll::Ready(()),
+            false => Poll::Pending,
+        }
+    });
+    in_time("the restore has started", started).await;
     let old_leader = cluster.replicas.remove(leader);
     drop(old_leader);
+    let restoring = tokio::spawn(restoring);
     let mut changes = 0;
     while changes < 3 && !restoring.is_finished() {
         let leads = cluster.replicas.iter().find(|replica| replica.is_leader());

@@ -340,6 +340,7 @@ async fn retention_does_not_break_a_snapshot_transfer() {
     let total = history_bytes(&cluster.servers[0]);
     let proxy = Proxy::new().await;
     proxy.slow_down(Duration::from_millis(10));
+    proxy.pause_after(total * 2 / 3);
     cluster
         .add_behind(Server::purging("d", 1 << 20), &proxy)
         .await;
@@ -360,6 +361,7 @@ async fn retention_does_not_break_a_snapshot_transfer() {
         fourth.status().snapshot_bytes_received < total,
         "the transfer is still running"
     );
+    proxy.resume();
     in_time("the fourth is ready", fourth.ready()).await;
     publish_one(&cluster.replicas[1], "g").await;
     // The servers delete the files at different times.
@@ -382,6 +384,7 @@ async fn new_leader_resumes_a_snapshot_transfer() {
     let leader = cluster.leader().await;
     let proxy = Proxy::new().await;
     proxy.slow_down(Duration::from_millis(5));
+    proxy.pause_after(total * 2 / 3);
     cluster
         .add_behind(Server::purging("d", 1 << 20), &proxy)
         .await;
@@ -397,6 +400,7 @@ async fn new_leader_resumes_a_snapshot_transfer() {
         fourth.status().snapshot_bytes_received < total,
         "the transfer is still running"
     );
+    proxy.resume();
     in_time("the fourth is ready", fourth.ready()).await;
     publish_one(&cluster.replicas[0], "g").await;
     cluster.check_identical_histories().await;
