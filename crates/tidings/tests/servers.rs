@@ -141,11 +141,11 @@ fn standby_replaces_a_dead_server() {
     cluster.check_one_history();
 }
 
-/// Reads a stream of `agent` from `index` on until it ends or is silent for a while.
-fn stream(agent: &Agent, index: u64) -> String {
+/// Reads a stream of `agent` from `index` on until it ends or contains `text`.
+fn stream(agent: &Agent, index: u64, text: &str) -> String {
     let mut socket = TcpStream::connect(&agent.address).unwrap();
-    let quiet = Some(Duration::from_secs(2));
-    socket.set_read_timeout(quiet).unwrap();
+    let limit = Some(Duration::from_secs(30));
+    socket.set_read_timeout(limit).unwrap();
     let head = format!(
         "GET /v1/event/stream?index={index} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
     );
@@ -153,10 +153,10 @@ fn stream(agent: &Agent, index: u64) -> String {
     let mut all = Vec::new();
     let mut buffer = [0; 64 << 10];
     while let Ok(length) = socket.read(&mut buffer) {
-        if length == 0 {
+        all.extend_from_slice(&buffer[..length]);
+        if length == 0 || String::from_utf8_lossy(&all).contains(text) {
             break;
         }
-        all.extend_from_slice(&buffer[..length]);
     }
     String::from_utf8_lossy(&all).into_owned()
 }
@@ -238,9 +238,9 @@ fn g1_verify_cluster_locates_a_damaged_frame() {
 fn g2_damaged_line_is_never_served() {
     let mut cluster = Cluster::of_three_with(SMALL_SEGMENTS);
     let begin = damage_frame(&mut cluster);
-    let sent = stream(cluster.server("s2"), DAMAGED_INDEX - 10);
+    let sent = stream(cluster.server("s2"), DAMAGED_INDEX - 10, &begin);
     assert!(!sent.contains(&begin), "{sent}");
-    let good = stream(cluster.server("s1"), DAMAGED_INDEX - 10);
+    let good = stream(cluster.server("s1"), DAMAGED_INDEX - 10, &begin);
     assert!(good.contains(&begin));
     let printed = cluster.take("s2").wait_for_failure();
     assert!(printed.contains("tidings rebuild"), "{printed}");

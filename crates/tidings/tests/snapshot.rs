@@ -157,8 +157,9 @@ fn g3_restore_is_identical_on_all_servers_and_announced() {
     );
     assert_eq!(newest(server), before, "nothing has changed");
 
+    // Both streams begin at an index, because they may connect after the restore.
     let mut announcements = cluster.servers[asked(1)].start_stream(&[
-        "stream", "--topic", "Timeline", "--from", "now", "--output", "json",
+        "stream", "--topic", "Timeline", "--from", "9008", "--output", "json",
     ]);
     let mut entries = cluster.servers[leader].start_stream(&[
         "stream", "--topic", "Config", "--from", "9008", "--output", "json",

@@ -42,6 +42,7 @@ fn killed_leader_fails_no_request_and_repeats_no_event() {
     let leader = cluster.leader();
     let mut leader = cluster.servers.remove(leader);
     let (sent, stop) = (AtomicUsize::new(0), AtomicBool::new(false));
+    let is_killed = AtomicBool::new(false);
     let wait_for = |number| {
         eventually("more deliveries", || {
             (sent.load(Ordering::SeqCst) >= number).then_some(())
@@ -51,6 +52,12 @@ fn killed_leader_fails_no_request_and_repeats_no_event() {
         for server in &cluster.servers {
             scope.spawn(|| {
                 while !stop.load(Ordering::SeqCst) && sent.load(Ordering::SeqCst) < 900 {
+                    // The second half of the deliveries is for the time after the kill.
+                    if sent.load(Ordering::SeqCst) >= 450 {
+                        eventually("the leader to be killed", || {
+                            is_killed.load(Ordering::SeqCst).then_some(())
+                        });
+                    }
                     let body = backup(sent.fetch_add(1, Ordering::SeqCst));
                     result(signed(&server.address, "in", &secret, &[], &body));
                 }
@@ -58,7 +65,9 @@ fn killed_leader_fails_no_request_and_repeats_no_event() {
         }
         wait_for(20);
         leader.kill();
-        wait_for(sent.load(Ordering::SeqCst) + 20);
+        let sent_before = sent.load(Ordering::SeqCst);
+        is_killed.store(true, Ordering::SeqCst);
+        wait_for(sent_before + 20);
         stop.store(true, Ordering::SeqCst);
     });
     let mut expected: Vec<_> = (0..sent.into_inner())
