@@ -205,6 +205,8 @@ async fn rejected_spooled_events_are_stored_and_skipped() {
     }
     proxy.up();
     assert_eq!(server.keys(3).await, numbered(3));
+    // The timeline has the events before the relay has processed the responses.
+    wait_until(async || agent.status_value("/Spool/Transactions").await == 0).await;
     let refused = spool_dir(&spool).join("refused.ndjson");
     let text = std::fs::read_to_string(refused).unwrap();
     assert!(

@@ -49,8 +49,13 @@ async fn client_beyond_its_rate_gets_429_but_health_checks_succeed() {
     );
     assert!(rejected.text().contains("http.requests_per_second_max"));
     assert_eq!(rejected.header("retry-after"), Some("1"));
-    let stream = server.get("/v1/event/stream").await;
-    assert_eq!(stream.status, 429);
+    // The next second may have begun, which permits one more request.
+    eventually("a stream is rejected too", async || {
+        let mut stream = Connection::connect(server.addr).await;
+        stream.send_head("GET", "/v1/event/stream", &[], None).await;
+        stream.head().await.status == 429
+    })
+    .await;
     assert_eq!(server.get("/v1/health/live").await.status, 200);
 }
 

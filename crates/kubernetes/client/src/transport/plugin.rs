@@ -198,7 +198,19 @@ mod tests {
 
     #[tokio::test]
     async fn plugin_that_hangs_is_killed_with_its_children() {
-        let error = error_of("sleep 600 & echo $! >&2; wait", Duration::from_secs(2)).await;
+        let folder = tempfile::tempdir().unwrap();
+        let started = folder.path().join("started");
+        let script = format!("sleep 600 & echo $! >&2; : > '{}'; wait", started.display());
+        // Blocks the runtime's only thread, so that the time limit cannot end the plugin before it has a child.
+        let block_until_started = async {
+            let deadline = std::time::Instant::now() + Duration::from_secs(60);
+            while !started.exists() {
+                assert!(std::time::Instant::now() < deadline, "no child was started");
+                std::thread::sleep(Duration::from_millis(10));
+            }
+        };
+        let running = error_of(&script, Duration::from_secs(2));
+        let (error, ()) = tokio::join!(biased; running, block_until_started);
         let PluginError::Timeout { errors: child, .. } = &error else {
             panic!("{error}");
         };
