@@ -153,7 +153,9 @@ pub fn hint(cause: &(dyn Error + 'static)) -> Option<String> {
                     .to_owned(),
             ),
             ErrorCode::DiskFull => Some(
-                "free disk space on the agent's machine, or reduce its retention".to_owned(),
+                "free disk space on the agent's machine, or reduce its retention; with an archive, `tidings status` \
+                 shows whether uploads fail"
+                    .to_owned(),
             ),
             ErrorCode::StateFull => Some(
                 "`tidings state list` and `tidings state delete` free memory; `tidings status` shows how much is used"
@@ -246,6 +248,19 @@ mod tests {
             text(&error),
             "error: cannot put Job/web\n  because: the agent rejected the request: it is at 5 (cas_mismatch, HTTP 409)\nhint: the entry has changed: read it with `tidings state get`, then retry with its ModifyIndex as --cas\n"
         );
+    }
+
+    /// A shorter retention frees nothing while uploads fail.
+    #[test]
+    fn full_disk_hint_names_the_archive() {
+        let refused = ClientError::Refused {
+            status: 507,
+            code: "disk_full".to_owned(),
+            message: "the disk is full".to_owned(),
+            retry_after: None,
+        };
+        let text = text(&refused.into());
+        assert!(text.contains("with an archive, `tidings status`"), "{text}");
     }
 
     #[test]

@@ -242,7 +242,8 @@ impl MachineShared {
         tracing::warn!(
             free,
             needs,
-            "no disk space for a snapshot: postponed; free some space or shorten retention"
+            "no disk space for a snapshot: postponed; free some space or shorten retention, which removes nothing that \
+             still waits for an archive"
         );
         self.postponed_snapshot_bytes
             .store(needs, Ordering::Relaxed);

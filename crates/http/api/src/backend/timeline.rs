@@ -119,7 +119,8 @@ pub enum ProposeFailure {
     },
     /// The disk has less free space than the reserve.
     #[error(
-        "the disk is full ({free} bytes are free, {reserve} are reserved): free space, or shorten retention"
+        "the disk is full ({free} bytes are free, {reserve} are reserved): free space, or shorten retention, \
+         which removes nothing that still waits for an archive"
     )]
     DiskFull {
         /// Free bytes.
