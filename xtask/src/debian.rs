@@ -4,6 +4,7 @@ use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, Result, bail};
 
@@ -45,12 +46,18 @@ pub fn unpack_package(package: &str, folder: &Path) -> Result<()> {
         .arg(folder))
 }
 
-/// A fresh machine has no package lists yet.
+/// A fresh machine has no package lists yet. One update is enough for all packages of a run.
 fn update_lists() -> Result<()> {
+    static IS_UPDATED: AtomicBool = AtomicBool::new(false);
+    if IS_UPDATED.load(Ordering::Relaxed) {
+        return Ok(());
+    }
     if !succeeds(Command::new("apt-get").arg("--version")) {
         bail!("there is no apt-get here");
     }
-    run(Command::new("apt-get").args(["update", "-qq"])).context("apt-get update failed")
+    run(Command::new("apt-get").args(["update", "-qq"])).context("apt-get update failed")?;
+    IS_UPDATED.store(true, Ordering::Relaxed);
+    Ok(())
 }
 
 fn apt_get(verb: &str, packages: &[&str]) -> Result<()> {

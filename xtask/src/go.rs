@@ -61,7 +61,15 @@ fn installed_go(go: &Path) -> Option<(u32, u32)> {
     version(text.strip_prefix("go")?)
 }
 
-/// Build the program in a folder of `interop/`.
+/// Flags for a build in less time, without optimisation and debug information. The standard library stays as other
+/// builds have cached it.
+const QUICK_BUILD: [&str; 3] = [
+    "-gcflags=all=-N -l -dwarf=false",
+    "-gcflags=std=",
+    "-ldflags=-s -w",
+];
+
+/// Build the program in a folder of `interop/`, for tests that do not measure it.
 pub fn build_go_program(
     workspace: &Workspace,
     go: &Path,
@@ -71,7 +79,9 @@ pub fn build_go_program(
     let program = workspace.target("interop").join(name);
     run(Command::new(go)
         .current_dir(workspace.path("interop").join(name))
-        .args(["build", "-mod=readonly", "-o"])
+        .arg("build")
+        .args(QUICK_BUILD)
+        .args(["-mod=readonly", "-o"])
         .arg(&program)
         .arg(package)
         // The Go that was chosen, not one that it would fetch; no C compiler needed.

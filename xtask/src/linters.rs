@@ -61,7 +61,9 @@ fn rust(workspace: &Workspace, steps: &mut Steps) {
         ("rustfmt: VRL tests", "interop/vrl"),
         ("rustfmt: fuzz targets", "fuzz"),
     ] {
-        let mut format = workspace.cargo(["fmt", "--all", "--check"]);
+        let mut format = workspace.cargo(["fmt", "--check"]);
+        // Elsewhere, `--all` would add the crates of the workspace again.
+        format.args((folder == ".").then_some("--all"));
         steps.run(name, format.current_dir(workspace.path(folder)));
     }
     steps.attempt("clippy and rustdoc", || {
