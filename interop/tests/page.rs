@@ -17,7 +17,7 @@ use tidings_interop::{
 /// The token of the agent that requires one.
 const TOKEN: &str = "4f6e20746f6b656e20666f722074657374";
 
-/// How long a program that is not optimised may take to store and index the day of the demo.
+/// How long the agent may take to store and index the day of the demo.
 const DEMO_LIMIT: Duration = Duration::from_secs(300);
 
 /// The agent leaves less than this of its history without an index.

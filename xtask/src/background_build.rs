@@ -22,18 +22,16 @@ pub struct BackgroundBuild {
 // === impl BackgroundBuild ===
 
 impl BackgroundBuild {
-    /// Run these commands one after the other.
-    pub fn start(priority: Priority, commands: Vec<Command>) -> Self {
+    /// Starts the build.
+    pub fn start(priority: Priority, command: Command) -> Self {
         let thread = thread::spawn(move || {
-            for command in commands {
-                // A failure appears in the step that needs the build.
-                let _ = with_priority(priority, &command).status();
-            }
+            // A failure appears in the step that needs the build.
+            let _ = with_priority(priority, &command).status();
         });
         Self { thread }
     }
 
-    /// Wait until all commands have ended.
+    /// Waits until it has ended.
     pub fn finish(self) {
         let _ = self.thread.join();
     }

@@ -55,7 +55,8 @@ pub fn is_compiler(argument: &OsStr) -> bool {
     Path::new(argument).file_stem() == Some("rustc".as_ref())
 }
 
-/// Compiles a crate with clippy, and checks its documentation.
+/// Compiles a crate with clippy, and checks its documentation. Test programs stay unoptimised, which no profile can
+/// say: they take several times as long to optimise as to run.
 pub fn compile(rustc: &OsStr, arguments: &[OsString]) -> Result<ExitCode> {
     let succeeds = |program: &str, arguments: &[OsString]| {
         let path = Path::new(rustc).with_file_name(program);
@@ -64,10 +65,16 @@ pub fn compile(rustc: &OsStr, arguments: &[OsString]) -> Result<ExitCode> {
         let status = status.with_context(|| format!("cannot run {program}: {remedy}"))?;
         anyhow::Ok(status.success())
     };
-    if !succeeds("clippy-driver", &[&[rustc.to_owned()], arguments].concat())? {
+    let has = |wanted: &str| arguments.iter().any(|argument| argument == wanted);
+    let mut clippy = [&[rustc.to_owned()], arguments].concat();
+    if has("--test") {
+        clippy.push("-Copt-level=0".into());
+    }
+    if !succeeds("clippy-driver", &clippy)? {
         return Ok(ExitCode::FAILURE);
     }
-    if !is_documented(arguments) {
+    // Without a folder for output, cargo only asks about the compiler.
+    if has("--test") || !has("--out-dir") {
         return Ok(ExitCode::SUCCESS);
     }
     // Nobody reads the pages. In a shared folder, each run would merge the search index of all crates.
@@ -80,12 +87,6 @@ pub fn compile(rustc: &OsStr, arguments: &[OsString]) -> Result<ExitCode> {
         true => ExitCode::SUCCESS,
         false => ExitCode::FAILURE,
     })
-}
-
-/// Whether the arguments compile a library or a program, as opposed to tests or a question about the compiler.
-fn is_documented(arguments: &[OsString]) -> bool {
-    let has = |wanted: &str| arguments.iter().any(|argument| argument == wanted);
-    has("--out-dir") && !has("--test")
 }
 
 /// rustdoc accepts the compiler's arguments, except those about its output.

@@ -26,7 +26,7 @@ const SIMULATION_SEEDS: u32 = 150;
 const SIMULATION_SECONDS: u32 = 60;
 /// How long a step of `cargo xtask test` may take, except the tests of the workspace.
 const TEST_STEP_LIMIT: Duration = Duration::from_secs(30 * 60);
-/// How long one test program may take. On two slow cores, the longest needs twelve minutes.
+/// How long one test program may take. On two slow cores, the longest needs six minutes.
 const TEST_PROGRAM_LIMIT: Duration = Duration::from_secs(15 * 60);
 /// The comparisons, each as short as it can be: that they work, not what they say.
 const BENCH_SMOKES: [(&str, &str); 10] = [
@@ -44,14 +44,11 @@ const BENCH_SMOKES: [(&str, &str); 10] = [
     ("bench of the archive, smoke", "archive --alone"),
     ("bench of the page, smoke", "page"),
 ];
-/// The folder in `target` for programs of the profile `release`. In `target/release`, those of the profile `bench`
-/// replace them.
-const OPTIMISED: &str = "optimised";
-/// Crates that take long to optimise, and through which the tests of the optimised program send few events.
-const LEFT_UNOPTIMISED: [&str; 5] = ["gossip", "logs", "serf-agent", "serf-node", "serf-rpc"];
-/// Test programs that move many events or package the program. They run the optimised program, which is several times
-/// as fast, but has no debug assertions.
-const WITH_OPTIMISED_PROGRAM: [&str; 3] = ["interop/page", "interop/packages", "interop/disk"];
+/// The test program with the browser. Its tests take turns, so beside other programs it would get too small a share of
+/// the processors.
+const PAGE: &str = "interop/page";
+/// The crates that the program for the first Rust client builds again.
+const CLIENT_CRATES: [&str; 3] = ["event", "api-types", "client"];
 /// Seconds for each target of `cargo xtask fuzz` when no number is given.
 const FUZZ_SECONDS: u32 = 60;
 
@@ -60,39 +57,29 @@ pub fn test(workspace: &Workspace) -> ExitCode {
     let mut steps = Steps::bounded(TEST_STEP_LIMIT);
     // Tests do not build the programs that only other packages' tests start.
     let build = || workspace.cargo_for_tests("build --bins --tests --examples");
-    let early_build =
-        BackgroundBuild::start(Priority::Normal, vec![optimised_build(workspace), build()]);
+    let early_build = BackgroundBuild::start(Priority::Normal, build());
     let separate_builds =
         separate_builds(workspace).map(|it| BackgroundBuild::start(Priority::Lowest, it));
     let tools = install_tools(workspace, &mut steps);
-    steps.attempt("optimised build", || {
-        early_build.finish();
-        build_optimised(workspace)
-    });
-    let optimised = workspace.tidings(OPTIMISED);
     let programs = steps.attempt("build", || {
+        early_build.finish();
         commands::run(&mut build())?;
         let mut programs = TestProgram::build(&mut tests(workspace, &tools))?;
-        for program in &mut programs {
-            if WITH_OPTIMISED_PROGRAM.contains(&program.name.as_str()) {
-                program.set_variable("TIDINGS_BIN", &optimised);
-            }
-        }
         let mut examples = tests(workspace, &tools);
         examples.arg("--doc");
         programs.push(TestProgram::new("examples in the documentation", examples));
         Ok(programs)
     });
     if let Some(programs) = programs {
-        steps.test_programs("tests", programs, TEST_PROGRAM_LIMIT);
+        let (page, others) = programs.into_iter().partition(|it| it.name == PAGE);
+        steps.test_programs("tests", others, TEST_PROGRAM_LIMIT);
+        steps.test_programs("tests of the page", page, TEST_PROGRAM_LIMIT);
     } else {
         steps.fail("tests", "the build failed, see above");
     }
-    // Its feature changes a type that the other tests use.
-    let first_client = "--features tidings-event/without-publisher --test released_92a82fe";
     steps.test(
         "program for the first Rust client",
-        tests(workspace, &tools).args(first_client.split(' ')),
+        &mut first_client_tests(workspace, &tools),
     );
     instructions::check(workspace, &mut steps);
     // These mostly wait, which leaves time for the other builds.
@@ -100,7 +87,7 @@ pub fn test(workspace: &Workspace) -> ExitCode {
         let mut bench = Command::new(workspace.target("release/tidings-bench"));
         bench.args(arguments.split(' ')).arg("--quick");
         bench.current_dir(workspace.root());
-        steps.run(name, bench.env("TIDINGS_BIN", &optimised));
+        steps.run(name, bench.env("TIDINGS_BIN", workspace.tidings("release")));
     }
     steps.attempt("rest of the other builds", || {
         separate_builds
@@ -125,14 +112,22 @@ pub fn test(workspace: &Workspace) -> ExitCode {
     steps.finish()
 }
 
-/// The builds of the steps after the tests, each in a target directory of its own. They are two sequences, because the
-/// last crates of a build use only one processor.
-fn separate_builds(workspace: &Workspace) -> [Vec<Command>; 2] {
-    let mut vrl = vrl_tests(workspace);
-    vrl.arg("--no-run");
+/// The builds of the steps after the tests, each in a target directory of its own.
+fn separate_builds(workspace: &Workspace) -> [Command; 2] {
     let mut simulation = simulation::cargo(workspace, "build");
     simulation.args(["--bins", "--tests"]);
-    [vec![simulation], vec![vrl]]
+    let mut vrl = vrl_tests(workspace);
+    vrl.arg("--no-run");
+    [simulation, vrl]
+}
+
+/// A test with a build of its own, because its feature changes a type that the other tests use.
+fn first_client_tests(workspace: &Workspace, tools: &Tools) -> Command {
+    let mut tests = tests(workspace, tools);
+    tests.args("--features tidings-event/without-publisher --test released_92a82fe".split(' '));
+    let unoptimised = |name| format!("--config=profile.bench.package.tidings-{name}.opt-level=0");
+    tests.args(CLIENT_CRATES.map(unoptimised));
+    tests
 }
 
 /// Install the programs that tests need; a missing one is a failure in CI only.
@@ -228,41 +223,14 @@ pub fn cluster(workspace: &Workspace, rounds: u32) -> ExitCode {
 
 /// A day in a cluster.
 pub fn day(workspace: &Workspace, arguments: &[String]) -> Result<ExitCode> {
-    build_optimised(workspace)?;
+    commands::run(&mut workspace.cargo_for_tests("build --bins"))?;
     replace_by(day_command(workspace).args(arguments))
 }
 
-/// The day's test with the optimised program, because it checks how fast the agents answer.
 fn day_command(workspace: &Workspace) -> Command {
-    let mut day = Command::new(workspace.target(OPTIMISED).join("tidings-day"));
-    day.env("TIDINGS_BIN", workspace.tidings(OPTIMISED));
+    let mut day = Command::new(workspace.target("release/tidings-day"));
+    day.env("TIDINGS_BIN", workspace.tidings("release"));
     day
-}
-
-/// Builds the program and the day's test in the profile `release`, and copies them to [`OPTIMISED`].
-fn build_optimised(workspace: &Workspace) -> Result<()> {
-    commands::run(&mut optimised_build(workspace))?;
-    let folder = workspace.target(OPTIMISED);
-    std::fs::create_dir_all(&folder)?;
-    for name in ["tidings", "tidings-day"] {
-        let built = workspace.target("release").join(name);
-        std::fs::copy(&built, folder.join(name))
-            .with_context(|| format!("cannot copy {}", built.display()))?;
-    }
-    Ok(())
-}
-
-fn optimised_build(workspace: &Workspace) -> Command {
-    // With an example, the libraries have the same features as in the tests, and are not built again.
-    let build =
-        "build --quiet --release --workspace --bin tidings --bin tidings-day --example hot_paths";
-    let mut build = workspace.cargo(build.split(' '));
-    for package in LEFT_UNOPTIMISED {
-        build.arg(format!(
-            "--config=profile.release.package.tidings-{package}.opt-level=0"
-        ));
-    }
-    build
 }
 
 /// Long fuzzing with cargo-fuzz; the short form on stable is part of [`test()`].

@@ -15,17 +15,16 @@ use crate::child::run_all_lines;
 /// Programs that run at once, for each processor.
 const PROGRAMS_PER_PROCESSOR: usize = 2;
 /// The programs that take longest. They start first, so that no processor is idle at the end.
-const SLOWEST: [&str; 12] = [
-    "page",
+const SLOWEST: [&str; 11] = [
+    "sdk",
+    "logs",
+    "archive",
     "serf",
     "packages",
-    "crash",
-    "archive",
     "delivery",
-    "cluster",
-    "logs",
     "kubernetes",
-    "sdk",
+    "crash",
+    "cluster",
     "nomad_cluster",
     "gluster",
 ];
@@ -92,11 +91,6 @@ impl TestProgram {
             name: name.to_owned(),
             command,
         }
-    }
-
-    /// Sets a variable of its environment.
-    pub fn set_variable(&mut self, name: &str, path: &Path) {
-        self.command.env(name, path);
     }
 
     fn rank(&self) -> usize {
