@@ -1,7 +1,7 @@
 //! Lets the build of the tests run clippy and rustdoc as well.
 //!
 //! `cargo clippy` and `cargo doc` reuse nothing that a build has compiled: each checks all libraries and all our crates
-//! again. So cargo runs this program in place of the compiler for our own crates. It stores the warnings with each
+//! again. So cargo runs this program in place of the compiler for our own crates. Cargo stores the warnings of each
 //! crate and repeats them in every later build, where [`check`] finds them.
 
 use std::ffi::{OsStr, OsString};
@@ -24,7 +24,7 @@ struct Diagnostic {
 
 /// Makes a cargo command compile the crates of its workspace with this program.
 pub fn use_in(cargo: &mut Command) {
-    // Without it no lint would be found, so a path that cargo cannot run is better than none.
+    // If the path is unknown, the build fails instead of passing without lints.
     let program = std::env::current_exe().unwrap_or_else(|_| "xtask".into());
     cargo.env("RUSTC_WORKSPACE_WRAPPER", program);
 }
@@ -55,8 +55,8 @@ pub fn is_compiler(argument: &OsStr) -> bool {
     Path::new(argument).file_stem() == Some("rustc".as_ref())
 }
 
-/// Compiles a crate with clippy, and checks its documentation. Test programs stay unoptimised, which no profile can
-/// say: they take several times as long to optimise as to run.
+/// Compiles a crate with clippy, and checks its documentation. Test programs stay unoptimised, because they
+/// take longer to optimise than to run, and cargo has no such setting.
 pub fn compile(rustc: &OsStr, arguments: &[OsString]) -> Result<ExitCode> {
     let succeeds = |program: &str, arguments: &[OsString]| {
         let path = Path::new(rustc).with_file_name(program);

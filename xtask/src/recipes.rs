@@ -223,7 +223,7 @@ pub fn cluster(workspace: &Workspace, rounds: u32) -> ExitCode {
 
 /// A day in a cluster.
 pub fn day(workspace: &Workspace, arguments: &[String]) -> Result<ExitCode> {
-    commands::run(&mut workspace.cargo_for_tests("build --bins"))?;
+    commands::run(&mut programs_build(workspace))?;
     replace_by(day_command(workspace).args(arguments))
 }
 
@@ -307,10 +307,12 @@ pub fn run(workspace: &Workspace, arguments: &[String]) -> Result<ExitCode> {
 }
 
 fn build_agent(workspace: &Workspace, steps: &mut Steps) -> bool {
-    steps.run(
-        "build the agent",
-        &mut workspace.cargo_for_tests("build --bins"),
-    )
+    steps.run("build the agent", &mut programs_build(workspace))
+}
+
+fn programs_build(workspace: &Workspace) -> Command {
+    // With the examples, the libraries have the same features as in the tests, and are not built again.
+    workspace.cargo_for_tests("build --bins --examples")
 }
 
 fn build(workspace: &Workspace, profile: &str, packages: &[&str]) -> Result<()> {
