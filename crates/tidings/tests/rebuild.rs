@@ -71,6 +71,7 @@ impl DamagedServer {
         let name = ["s1", "s2", "s3"].into_iter().find(follows).unwrap();
         let id = id_of(&cluster.servers[0], name).unwrap();
         let stopped = cluster.take(name);
+        stopped.wait_for_first_index();
         let (http, peer) = (stopped.address.clone(), stopped.peer.clone().unwrap());
         let data_dir = stopped.data_dir().to_owned();
         stopped.stop();

@@ -173,6 +173,7 @@ fn damage_frame(cluster: &mut Cluster) -> String {
     assert!(printed.status.success(), "{}", describe(&printed));
     cluster.check_one_history();
     let stopped = cluster.take("s2");
+    stopped.wait_for_first_index();
     let (http, peer) = (stopped.address.clone(), stopped.peer.clone().unwrap());
     let data_dir = stopped.data_dir().to_owned();
     stopped.stop();

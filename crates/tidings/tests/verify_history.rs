@@ -204,6 +204,7 @@ fn running_server_reports_frames_that_were_changed_on_disk() {
     let agent = Agent::start(&data_dir);
     let head = dir.path().join("head.json");
     fs::write(&head, publish_and_seal(&agent, 0..10)).unwrap();
+    agent.wait_for_first_index();
     let segment = &segment_files(&data_dir.join("history"))[0];
     let file = fs::OpenOptions::new().write(true).open(segment).unwrap();
     file.write_all_at(b"X", fs::metadata(segment).unwrap().len() - 10)

@@ -193,6 +193,15 @@ impl Agent {
         });
     }
 
+    /// Waits until the indexer has read the first segment, which is sealed. Otherwise the indexer could find damage
+    /// there before the test's request does.
+    pub fn wait_for_first_index(&self) {
+        let file = self.data_dir().join(format!("index/{:020}.index", 1));
+        eventually("the index of the first segment", || {
+            file.exists().then_some(())
+        });
+    }
+
     /// The output so far.
     pub fn printed(&self) -> String {
         std::fs::read_to_string(self.data_dir.join("agent.out")).unwrap()
