@@ -352,7 +352,7 @@ fn kib_in(text: &str, name: &str) -> Option<u64> {
     Some(kib * 1024)
 }
 
-/// The ports of servers: below those that Linux gives to outgoing connections and to port 0.
+/// The ports of servers, below Linux's ephemeral ports.
 const PORTS: Range<u16> = 11_000..19_000;
 
 /// The distance between the first ports of two runs with consecutive process IDs. The golden section of [`PORTS`]

@@ -6,8 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use anyhow::{Result, ensure};
 
-/// Below the ports that Linux gives to outgoing connections and to port 0, and below those of Nomad's tasks and of
-/// the S3 servers.
+/// Below Linux's ephemeral ports, and below the ports of Nomad's tasks and of the S3 servers.
 const PORTS: Range<u16> = 11_000..19_000;
 
 /// Spreads the first ports of processes over [`PORTS`]. A prime, so that processes with the same IP addresses start at

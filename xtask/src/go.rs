@@ -61,8 +61,8 @@ fn installed_go(go: &Path) -> Option<(u32, u32)> {
     version(text.strip_prefix("go")?)
 }
 
-/// Flags for a build in less time, without optimisation and debug information. The standard library stays as other
-/// builds have cached it.
+/// Turn off optimisation and debug information. The standard library keeps its default flags, so that Go takes it from
+/// the build cache.
 const QUICK_BUILD: [&str; 3] = [
     "-gcflags=all=-N -l -dwarf=false",
     "-gcflags=std=",

@@ -62,7 +62,7 @@ fn rust(workspace: &Workspace, steps: &mut Steps) {
         ("rustfmt: fuzz targets", "fuzz"),
     ] {
         let mut format = workspace.cargo(["fmt", "--check"]);
-        // Elsewhere, `--all` would add the crates of the workspace again.
+        // In the other workspaces, `--all` would check their path dependencies again.
         format.args((folder == ".").then_some("--all"));
         steps.run(name, format.current_dir(workspace.path(folder)));
     }

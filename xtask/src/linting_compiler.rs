@@ -35,7 +35,7 @@ pub fn check(build: &mut Command) -> Result<()> {
     let built = build.stdin(Stdio::null()).stderr(Stdio::inherit());
     let built = built.output().context("cannot run cargo")?;
     let mut warnings = warnings(&String::from_utf8_lossy(&built.stdout));
-    // A library and its unit tests have the same ones.
+    // Cargo reports a warning twice: for the library, and for its unit tests.
     warnings.sort();
     warnings.dedup();
     warnings.iter().for_each(|warning| print!("{warning}"));
@@ -73,15 +73,15 @@ pub fn compile(rustc: &OsStr, arguments: &[OsString]) -> Result<ExitCode> {
     if !succeeds("clippy-driver", &clippy)? {
         return Ok(ExitCode::FAILURE);
     }
-    // Without a folder for output, cargo only asks about the compiler.
+    // Cargo's probes of the compiler, such as `rustc -vV`, have no `--out-dir`.
     if has("--test") || !has("--out-dir") {
         return Ok(ExitCode::SUCCESS);
     }
-    // Nobody reads the pages. In a shared folder, each run would merge the search index of all crates.
-    let pages = std::env::temp_dir().join(format!("tidings-rustdoc-{}", std::process::id()));
-    let documented = succeeds("rustdoc", &rustdoc_arguments(arguments, &pages));
-    if pages.exists() {
-        std::fs::remove_dir_all(&pages)?;
+    // We need only rustdoc's warnings. In a shared output directory, it would merge the search index of all crates.
+    let out_dir = std::env::temp_dir().join(format!("tidings-rustdoc-{}", std::process::id()));
+    let documented = succeeds("rustdoc", &rustdoc_arguments(arguments, &out_dir));
+    if out_dir.exists() {
+        std::fs::remove_dir_all(&out_dir)?;
     }
     Ok(match documented? {
         true => ExitCode::SUCCESS,
@@ -90,13 +90,13 @@ pub fn compile(rustc: &OsStr, arguments: &[OsString]) -> Result<ExitCode> {
 }
 
 /// rustdoc accepts the compiler's arguments, except those about its output.
-fn rustdoc_arguments(compiler: &[OsString], pages: &Path) -> Vec<OsString> {
+fn rustdoc_arguments(compiler: &[OsString], out_dir: &Path) -> Vec<OsString> {
     let mut rustdoc = vec!["--document-private-items".into()];
     let mut compiler = compiler.iter();
     while let Some(argument) = compiler.next() {
         if argument == "--out-dir" {
             compiler.next();
-            rustdoc.extend([argument.clone(), pages.into()]);
+            rustdoc.extend([argument.clone(), out_dir.into()]);
         } else if !argument.as_encoded_bytes().starts_with(b"--emit=") {
             rustdoc.push(argument.clone());
         }

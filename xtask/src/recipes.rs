@@ -26,7 +26,7 @@ const SIMULATION_SEEDS: u32 = 150;
 const SIMULATION_SECONDS: u32 = 60;
 /// How long a step of `cargo xtask test` may take, except the tests of the workspace.
 const TEST_STEP_LIMIT: Duration = Duration::from_secs(30 * 60);
-/// How long one test program may take. On two slow cores, the longest needs six minutes.
+/// How long one test program may take. On two slow cores, the longest needs about five minutes.
 const TEST_PROGRAM_LIMIT: Duration = Duration::from_secs(15 * 60);
 /// The comparisons, each as short as it can be: that they work, not what they say.
 const BENCH_SMOKES: [(&str, &str); 10] = [
@@ -44,8 +44,7 @@ const BENCH_SMOKES: [(&str, &str); 10] = [
     ("bench of the archive, smoke", "archive --alone"),
     ("bench of the page, smoke", "page"),
 ];
-/// The test program with the browser. Its tests take turns, so beside other programs it would get too small a share of
-/// the processors.
+/// The browser tests run alone. They run one at a time, so other test programs would starve them of CPU time.
 const PAGE: &str = "interop/page";
 /// The crates that the program for the first Rust client builds again.
 const CLIENT_CRATES: [&str; 3] = ["event", "api-types", "client"];

@@ -149,7 +149,7 @@ struct FailingEndpoints {
 
 impl FailingEndpoints {
     fn new() -> Result<FailingEndpoints> {
-        // No listener gets this port by binding port 0, so the address refuses connections.
+        // The port is not ephemeral, so no other listener gets it, and connections are refused.
         let refusing = free_address()?;
         let silent = TcpListener::bind("127.0.0.1:0")?;
         Ok(FailingEndpoints { refusing, silent })

@@ -133,7 +133,7 @@ impl Load {
 
     /// Number of events that a relay acknowledged from its spool.
     pub fn spooled(&self) -> u64 {
-        // Read first, because publishers increase it last.
+        // Publishers increment `recorded` after `accepted`, so this order prevents an underflow.
         let recorded = self.recorded.load(Ordering::Acquire);
         self.accepted.load(Ordering::Relaxed) - recorded
     }

@@ -5,7 +5,7 @@ use std::sync::{Arc, PoisonError};
 
 use tidings_event::Index;
 
-// The parent chooses them, because `ring_tests` compiles this file again with those of loom.
+// Imported from the parent module, so that `ring_tests` can compile this file with loom's types.
 use super::{AtomicU64, RwLock};
 use crate::FrameBatch;
 

@@ -10,7 +10,7 @@ use tidings_event::Index;
 use super::tests::frames;
 use ring::{Ring, RingRead};
 
-// The same code, with the lock and the atomic that are imported above.
+// Compiles the ring a second time, with loom's `RwLock` and `AtomicU64`.
 #[allow(clippy::duplicate_mod, dead_code)]
 #[path = "ring.rs"]
 mod ring;
