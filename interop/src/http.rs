@@ -11,6 +11,9 @@ use serde_json::Value;
 /// Timeout of each read and write. Streams have a heartbeat at least every 30 s.
 const IO_TIMEOUT: Duration = Duration::from_secs(45);
 
+/// These responses end with their head, even if the server keeps the connection open (RFC 9112, section 6.3).
+const STATUSES_WITHOUT_BODY: [u16; 2] = [204, 304];
+
 /// A complete response.
 #[derive(Debug)]
 pub struct Response {
@@ -112,7 +115,7 @@ impl Response {
         } else if let Some(length) = header(&headers, "content-length") {
             body.resize(length.parse()?, 0);
             reader.read_exact(&mut body)?;
-        } else {
+        } else if !STATUSES_WITHOUT_BODY.contains(&status) {
             reader.read_to_end(&mut body)?;
         }
         Ok(Self {
@@ -316,6 +319,13 @@ mod tests {
         let wire = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\n{}\n\r\n1\r\n7\r\n0\r\n\r\n";
         let response = Response::read(&mut &wire[..]).unwrap();
         assert_eq!((response.status, response.text().as_str()), (200, "{}\n7"));
+    }
+
+    #[test]
+    fn response_without_content_ends_with_its_head() {
+        let mut wire = &b"HTTP/1.1 204 No Content\r\n\r\nunread"[..];
+        assert_eq!(Response::read(&mut wire).unwrap().status, 204);
+        assert_eq!(wire, b"unread");
     }
 
     #[test]

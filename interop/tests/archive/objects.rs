@@ -3,11 +3,10 @@
 use std::fs;
 use std::path::Path;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use tidings_interop::ObjectStorage;
 
 use crate::published::Published;
-use crate::servers::wait_patiently;
 
 /// The prefix of the archive in the bucket.
 pub const PREFIX: &str = "clusters/one";
@@ -18,20 +17,6 @@ pub fn segments(store: &ObjectStorage) -> Result<Vec<String>> {
     names.retain(|name| name.contains("/events/"));
     names.sort_by_key(|name| file_name(name).to_owned());
     Ok(names)
-}
-
-/// Waits until the store serves every segment's object. After a restart, successful uploads do not show that: SeaweedFS
-/// can still leave the read of an older object unanswered for longer than `archive.timeout`.
-pub fn await_readable(store: &ObjectStorage) -> Result<()> {
-    for name in segments(store)? {
-        let mut failure = String::new();
-        let served = wait_patiently(&format!("the store to serve {name}"), || {
-            let object = store.get(&name);
-            Ok(object.inspect_err(|it| failure = format!("{it:#}")).ok())
-        });
-        served.context(failure)?;
-    }
-    Ok(())
 }
 
 pub fn file_name(object: &str) -> &str {

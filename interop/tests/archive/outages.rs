@@ -176,7 +176,6 @@ fn store_that_is_killed_during_an_upload_leaves_a_visible_backlog() -> Result<()
 
     site.store.restart()?;
     site.servers.await_archive("LocalOldest", sealed + 1)?;
-    objects::await_readable(&site.store)?;
     published.check_stream(client, 1)?;
     site.servers.await_status("a working archive", |status| {
         status["Archive"]["State"] == "ok" && status["Archive"]["BacklogSegments"] == 0

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use parking_lot::{Condvar, Mutex};
+use tidings_interop::Response;
 use tidings_interop::cluster::wait_within;
 
 use crate::servers::UPLOAD_TIMEOUT;
@@ -148,7 +149,7 @@ impl Shared {
             self.send(&mut store, &request.bytes[..sent])?;
         } else {
             self.send(&mut store, &request.bytes)?;
-            store.read_to_end(&mut response)?;
+            response = read_response(&store)?;
         }
         if step.is_none() {
             return self.send(&mut client, &response);
@@ -171,6 +172,19 @@ impl Shared {
     }
 }
 
+/// Reads a response by its length. Under load, SeaweedFS can keep a connection open despite `Connection: close`.
+fn read_response(store: &TcpStream) -> Result<Vec<u8>> {
+    let response = Response::read(&mut BufReader::new(store))?;
+    let mut head = format!("HTTP/1.1 {} \r\n", response.status);
+    for (name, value) in &response.headers {
+        // The chunks are joined, and the body ends with the proxy's connection.
+        if name != "transfer-encoding" {
+            head += &format!("{name}: {value}\r\n");
+        }
+    }
+    Ok([head.as_bytes(), b"\r\n", &response.body].concat())
+}
+
 // === impl Request ===
 
 impl Request {
@@ -180,7 +194,7 @@ impl Request {
         while !head.ends_with("\r\n\r\n") {
             ensure!(reader.read_line(&mut head)? > 0, "the request has ended");
         }
-        // The signature does not cover this header. With it, the response ends with the connection.
+        // The signature does not cover this header. The store repeats it, so the server reuses no connection.
         let mut bytes = format!("{}\r\nConnection: close\r\n\r\n", head.trim_end()).into_bytes();
         head.make_ascii_lowercase();
         let length = head
