@@ -248,7 +248,6 @@ pub fn publish_bytes(key: &str, bytes: usize) -> CommandGroup {
     group
 }
 
-/// Publishes one event. Retries while there is no leader.
 /// A group that writes one entry of the state.
 pub fn put(key: &str) -> CommandGroup {
     let json = format!(r#"{{"Topic":"Node","Type":"Changed","Key":"{key}"}}"#);
@@ -262,6 +261,7 @@ pub fn put(key: &str) -> CommandGroup {
     group
 }
 
+/// Publishes one event. Retries while there is no leader.
 pub async fn publish_one(replica: &Replica, key: &str) -> Index {
     publish_one_sized(replica, key, 1).await
 }

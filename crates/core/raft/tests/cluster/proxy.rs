@@ -162,7 +162,9 @@ async fn carry(from: TcpStream, to: TcpStream, faults: &Faults) {
                     time::sleep(Duration::from_millis(5)).await;
                 }
             }
-            if to_writer.write_all(&buffer[..read]).await.is_err() {
+            // Between two polls of `blocked` below, a leader can replicate hundreds of entries.
+            let is_blocked = faults.blocked.load(Ordering::SeqCst);
+            if is_blocked || to_writer.write_all(&buffer[..read]).await.is_err() {
                 return;
             }
         }

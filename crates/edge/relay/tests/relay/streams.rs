@@ -72,6 +72,8 @@ async fn g4_subscribers_leave_a_stalled_server() {
     let since = std::time::Instant::now();
     assert_eq!(indexes(&mut subscriber, 2).await, [3, 4]);
     assert!(since.elapsed() < Duration::from_secs(20), "{since:?}");
+    // The stalled proxy keeps the abandoned stream open, so the frames came through a second one.
+    assert!(server.streams().await >= 2);
     agent.stop().await;
 }
 

@@ -249,10 +249,10 @@ impl Proxy {
         );
         tokio::spawn(async move {
             while let Ok((mut client_socket, _)) = listener.accept().await {
+                let (cut, after) = (cut_all.lock().clone(), cut_after.load(Ordering::SeqCst));
                 if !is_up.load(Ordering::SeqCst) {
                     continue;
                 }
-                let (cut, after) = (cut_all.lock().clone(), cut_after.load(Ordering::SeqCst));
                 let is_hung = is_hung.load(Ordering::SeqCst);
                 let mut stalled = is_stalled.subscribe();
                 tokio::spawn(async move {
@@ -262,15 +262,16 @@ impl Proxy {
                             false => forward(&mut client_socket, server, after).await,
                         }
                     };
+                    tokio::pin!(forwarding);
+                    // Faults come first, so that no byte passes after a test has injected one.
                     tokio::select! {
+                        biased;
                         () = cut.cancelled() => {}
-                        () = forwarding => {}
-                        () = async {
-                            let _ = stalled.wait_for(|stalled| *stalled).await;
-                            // Keep the connection open.
-                            cut.cancelled().await;
-                        } => {}
+                        _ = stalled.wait_for(|stalled| *stalled) => {}
+                        () = &mut forwarding => return,
                     }
+                    // A stalled connection stays open on both sides.
+                    cut.cancelled().await;
                 });
             }
         });
