@@ -170,6 +170,15 @@ fn last_lines_reach_timeline_and_chat_once_and_only_with_the_setting() -> Result
         await_status(&path(name), Value::is_object)?;
     }
 
+    let await_both_runs = |agent: &Agent, job: &str| {
+        await_both_runs(agent, job).with_context(|| {
+            let status = |name| fs::read_to_string(path(name).join("status.json"));
+            let [direct, vector] = ["direct", "vector"].map(|it| status(it).unwrap_or_default());
+            let listed = nomad.get(&format!("/v1/job/{job}/allocations"));
+            let tasks = &listed.unwrap_or_default()[0]["TaskStates"];
+            format!("the job {job} has the tasks {tasks}\ndirect: {direct}\nvector: {vector}")
+        })
+    };
     nomad.apply(&["job", "run"], &failing_job("first"))?;
     await_both_runs(&embedding, "first")?;
     let events = await_both_runs(&server, "first")?;

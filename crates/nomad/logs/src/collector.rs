@@ -49,7 +49,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval at which the rows of the in-memory table are written again, because Vector loses them when it restarts.
 const ROW_REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum number of concurrent requests for single allocations. Beyond this, new allocations are collected without the
-/// settings in their jobs until the next list.
+/// settings in their jobs until their next event or the next list.
 const CONCURRENT_FETCHES_MAX: usize = 64;
 /// Time limit for the request for an allocation.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -543,11 +543,14 @@ impl Collector {
         match update {
             AllocationUpdate::Listed(list, index) => self.handle_list(&list, index),
             AllocationUpdate::Changed(allocation) => {
-                // Fetch a new allocation, because events omit the job with the settings for logs.
-                let is_new = !self.tracker.allocations().contains_key(&allocation.id);
-                if is_new && fetches.len() < CONCURRENT_FETCHES_MAX {
-                    fetches.spawn(fetch(self.nomad.clone(), *allocation));
-                    return false;
+                // Events omit the job with the settings for logs, so each one requests it until a request succeeds.
+                let known = self.tracker.allocations().get(&allocation.id);
+                if known.is_none_or(|it| !it.has_job) && fetches.len() < CONCURRENT_FETCHES_MAX {
+                    fetches.spawn(fetch(self.nomad.clone(), (*allocation).clone()));
+                    // A new allocation waits for the response, because its job may exclude its logs.
+                    if known.is_none() {
+                        return false;
+                    }
                 }
                 self.update_allocation(&allocation)
             }

@@ -168,6 +168,31 @@ async fn configuration_without_tasks_has_placeholder() {
 }
 
 #[tokio::test]
+async fn failed_request_for_a_job_is_repeated_at_the_next_event() {
+    let test = async {
+        let node = Node::new().await;
+        let (running, nomad) = (node.start(node.config()), &node.nomad);
+        until("a list and a stream", || {
+            let status = CollectorStatus::load(&node.path("data"));
+            status.is_ok_and(|it| it.listed_at > 0 && it.is_streaming)
+        })
+        .await;
+        // A list would have the job too.
+        (nomad.faults.list_delay_ms).store(3_600_000, Ordering::Relaxed);
+        *nomad.faults.failing_list.lock() = "allocation/aa-1";
+        nomad.set_allocation("aa-1", "web", "server", "pending");
+        nomad.set_job_meta("aa-1", serde_json::json!({ "logs_enabled": "false" }));
+        until("the task", || node.configuration().contains("aa-1")).await;
+
+        *nomad.faults.failing_list.lock() = "";
+        nomad.set_allocation("aa-1", "web", "server", "running");
+        until("its exclusion", || !node.configuration().contains("aa-1")).await;
+        running.stop().await;
+    };
+    LocalSet::new().run_until(test).await;
+}
+
+#[tokio::test]
 async fn tasks_of_a_new_namespace_are_found_before_the_next_list() {
     let test = async {
         let node = Node::new().await;

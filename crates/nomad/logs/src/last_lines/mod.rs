@@ -101,10 +101,11 @@ impl LastLines {
         state
             .handled
             .retain(|id, _| tracker.allocations().contains_key(id));
-        let active = tracker
-            .allocations()
-            .iter()
-            .filter(|(_, it)| it.ended_at.is_none() && it.tasks.iter().any(|task| task.collected));
+        let active = tracker.allocations().iter().filter(|(_, it)| {
+            // `observe` notes the failures of an ended allocation only once its job has arrived.
+            let awaits_job = !it.has_job && !it.is_unlisted;
+            (it.ended_at.is_none() || awaits_job) && it.tasks.iter().any(|task| task.collected)
+        });
         let unread = state.unread.iter().map(|failure| &failure.key.alloc_id);
         let ids = active.map(|(id, _)| id).chain(unread);
         self.logs

@@ -148,6 +148,24 @@ async fn lines_are_published_although_their_files_were_deleted_before_the_report
 }
 
 #[tokio::test]
+async fn deleted_files_stay_open_until_a_list_has_the_job() {
+    let mut node = Node::new(LastLinesConfig::default());
+    node.print("a1", "", "last\n");
+    node.report(&json!({ "ID": "a1", "TaskStates": { "web": {} } }));
+    fs::remove_dir_all(node.folder.path().join("a1")).unwrap();
+    let mut listed = node.ended("a1", &["Not Restarting"]);
+    listed["ClientStatus"] = "failed".into();
+    let mut event = listed.clone();
+    event["Job"] = Value::Null;
+    node.report(&event);
+    node.wait(30_000);
+    node.report(&listed);
+    let events = node.published().await;
+    assert_eq!(node.dropped(), json!({}));
+    assert_eq!(events[0]["Payload"]["TaskOutput"]["Stderr"], "last");
+}
+
+#[tokio::test]
 async fn excluded_logs_and_earlier_failures_are_never_published() {
     let mut node = Node::new(LastLinesConfig::default());
     node.now_ms -= 10;

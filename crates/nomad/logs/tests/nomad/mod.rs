@@ -206,6 +206,11 @@ impl Nomad {
         self.changed.send_replace(index);
     }
 
+    /// Sets the `Meta` of an allocation's job, without an event.
+    pub fn set_job_meta(&self, id: &str, meta: Value) {
+        self.state.lock().allocations.get_mut(id).unwrap()["Job"]["Meta"] = meta;
+    }
+
     /// Adds or changes an object of another kind. Sends an event only with an `event_type`.
     pub fn put_object(
         &self,
