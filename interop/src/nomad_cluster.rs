@@ -118,6 +118,8 @@ impl NomadProcess {
             .args(["agent", "-config"])
             .arg(self.config(folder))
             .env("PATH", paths)
+            // A killed Nomad leaves the sockets of its plugins there.
+            .env("TMPDIR", folder)
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log);

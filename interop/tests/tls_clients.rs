@@ -280,9 +280,15 @@ fn python_and_go_libraries_follow_over_tls() -> Result<()> {
     python
         .args(["-B", "-c", PYTHON_PROGRAM])
         .env("PYTHONPATH", sdk.join("python/src"));
-    let mut go = Command::new(path_from_env("TIDINGS_GO")?);
-    go.args(["run", "./examples/follow", "Job"])
-        .current_dir(sdk.join("go"));
+    // Killing `go run` would leave its child running.
+    let folder = tempfile::tempdir()?;
+    let follow = folder.path().join("follow");
+    let mut build = Command::new(path_from_env("TIDINGS_GO")?);
+    build.args(["build", "-buildvcs=false", "-o"]).arg(&follow);
+    build.current_dir(sdk.join("go/examples/follow"));
+    RunningProgram::start(&mut build)?.finish()?.success()?;
+    let mut go = Command::new(follow);
+    go.arg("Job");
     for program in [&mut python, &mut go] {
         certificates.add_variables(program.env("TIDINGS_ADDR", &url));
         certificates.publish(&url, "web")?;
