@@ -92,7 +92,8 @@ fn cargo_deny(workspace: &Workspace, steps: &mut Steps) {
     };
     if let Some(program) = find(steps, "cargo-deny", find_deny) {
         let mut deny = Command::new(program);
-        deny.args(["check", "licenses", "bans", "sources"]);
+        // The graphs of duplicate crates have thousands of lines. `cargo tree --invert` prints one.
+        deny.args("check --hide-inclusion-graph licenses bans sources".split(' '));
         steps.run("cargo-deny", deny.current_dir(workspace.root()));
     }
 }
