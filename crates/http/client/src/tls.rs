@@ -2,14 +2,12 @@
 
 use std::env;
 use std::path::PathBuf;
-use std::sync::Arc;
 
-use tidings_tls::{PemFileError, TrustedCertificates, present, read_identity, trust, trust_nobody};
-use tokio_rustls::rustls::client::danger::{
-    HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
+use tidings_tls::{
+    PemFileError, TrustedCertificates, present, read_identity, trust, trust_name, trust_nobody,
 };
-use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use tokio_rustls::rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
+use tokio_rustls::rustls::ClientConfig;
+use tokio_rustls::rustls::pki_types::ServerName;
 
 use crate::error::ConfigError;
 
@@ -62,12 +60,10 @@ impl TlsConfig {
         let authorities = self.authorities()?;
         let client = match &self.server_name {
             None => trust(authorities),
-            Some(name) => {
-                let verifier = FixedNameVerifier::new(name, authorities)?;
-                tidings_tls::client()
-                    .dangerous()
-                    .with_custom_certificate_verifier(Arc::new(verifier))
-            }
+            Some(name) => match ServerName::try_from(name.clone()) {
+                Ok(name) => trust_name(authorities, name),
+                Err(_) => return Err(ConfigError::ServerName { name: name.clone() }),
+            },
         };
         let config = match (&self.client_cert, &self.client_key) {
             (None, None) => client.with_no_client_auth(),
@@ -108,61 +104,4 @@ fn with_http1(mut config: ClientConfig) -> ClientConfig {
 fn unusable(error: PemFileError) -> ConfigError {
     let (path, reason) = error.into_path_and_reason();
     ConfigError::File { path, reason }
-}
-
-/// Expects the same name in the certificates of all servers, whatever their addresses are.
-#[derive(Debug)]
-struct FixedNameVerifier {
-    name: ServerName<'static>,
-    verifier: Arc<dyn ServerCertVerifier>,
-}
-
-impl FixedNameVerifier {
-    fn new(name: &str, authorities: TrustedCertificates) -> Result<FixedNameVerifier, ConfigError> {
-        let invalid = || ConfigError::ServerName {
-            name: name.to_owned(),
-        };
-        Ok(FixedNameVerifier {
-            name: ServerName::try_from(name.to_owned()).map_err(|_| invalid())?,
-            verifier: authorities.server_verifier(),
-        })
-    }
-}
-
-impl ServerCertVerifier for FixedNameVerifier {
-    fn verify_server_cert(
-        &self,
-        certificate: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        _address: &ServerName<'_>,
-        ocsp_response: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        let Self { name, verifier } = self;
-        verifier.verify_server_cert(certificate, intermediates, name, ocsp_response, now)
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.verifier
-            .verify_tls12_signature(message, certificate, signature)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.verifier
-            .verify_tls13_signature(message, certificate, signature)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.verifier.supported_verify_schemes()
-    }
 }

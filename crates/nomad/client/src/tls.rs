@@ -2,17 +2,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use tidings_tls::{
-    PemFileError, TrustedCertificates, present, read_identity, trust, trust_nobody, trust_system,
+    PemFileError, TrustedCertificates, present, read_identity, trust, trust_anybody, trust_nobody,
+    trust_system,
 };
 use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::client::danger::{
-    HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
-};
-use tokio_rustls::rustls::crypto::{
-    CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature,
-};
-use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use tokio_rustls::rustls::{DigitallySignedStruct, Error as RustlsError, SignatureScheme};
 
 use crate::{Error, Tls};
 
@@ -25,10 +18,7 @@ pub(crate) fn paths(tls: &Tls) -> Vec<PathBuf> {
 /// Creates the connector for agents with an `https://` address.
 pub(crate) fn connector(tls: &Tls) -> Result<TlsConnector, Error> {
     let builder = if tls.skip_verify {
-        let any_certificate = AnyCertificate(Arc::new(ring::default_provider()));
-        tidings_tls::client()
-            .dangerous()
-            .with_custom_certificate_verifier(Arc::new(any_certificate))
+        trust_anybody()
     } else if let Some(path) = &tls.ca_cert {
         trust(TrustedCertificates::from_path(path).map_err(unusable)?)
     } else {
@@ -53,45 +43,4 @@ pub(crate) fn connector(tls: &Tls) -> Result<TlsConnector, Error> {
 fn unusable(error: PemFileError) -> Error {
     let (path, reason) = error.into_path_and_reason();
     Error::File { path, reason }
-}
-
-/// Accepts every certificate, for `NOMAD_SKIP_VERIFY`.
-#[derive(Debug)]
-struct AnyCertificate(Arc<CryptoProvider>);
-
-impl ServerCertVerifier for AnyCertificate {
-    fn verify_server_cert(
-        &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
-    ) -> Result<ServerCertVerified, RustlsError> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, RustlsError> {
-        let algorithms = &self.0.signature_verification_algorithms;
-        verify_tls12_signature(message, certificate, signature, algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, RustlsError> {
-        let algorithms = &self.0.signature_verification_algorithms;
-        verify_tls13_signature(message, certificate, signature, algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.signature_verification_algorithms.supported_schemes()
-    }
 }

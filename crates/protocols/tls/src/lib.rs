@@ -17,7 +17,9 @@ use std::io;
 use std::sync::Arc;
 
 use tokio_rustls::rustls::client::WantsClientCert;
+use tokio_rustls::rustls::client::danger::ServerCertVerifier;
 use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{ClientConfig, ConfigBuilder, RootCertStore, WantsVerifier};
 
@@ -59,7 +61,25 @@ pub fn trust_system() -> io::Result<ConfigBuilder<ClientConfig, WantsClientCert>
 
 /// Trusts only these certificates.
 pub fn trust(trusted: TrustedCertificates) -> ConfigBuilder<ClientConfig, WantsClientCert> {
-    let verifier = trusted.server_verifier();
+    verify_with(trusted.server_verifier())
+}
+
+/// Like [`trust()`], but expects this name in the certificates of all servers, whatever their addresses are.
+pub fn trust_name(
+    trusted: TrustedCertificates,
+    name: ServerName<'static>,
+) -> ConfigBuilder<ClientConfig, WantsClientCert> {
+    verify_with(trusted.verifier_of_name(Some(name)))
+}
+
+/// Accepts the certificate of every server, for settings that turn verification off, such as `NOMAD_SKIP_VERIFY`.
+pub fn trust_anybody() -> ConfigBuilder<ClientConfig, WantsClientCert> {
+    verify_with(Arc::new(trust::ServerVerifier::AnyCertificate))
+}
+
+fn verify_with(
+    verifier: Arc<dyn ServerCertVerifier>,
+) -> ConfigBuilder<ClientConfig, WantsClientCert> {
     client()
         .dangerous()
         .with_custom_certificate_verifier(verifier)

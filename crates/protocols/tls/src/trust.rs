@@ -11,6 +11,7 @@ use tokio_rustls::rustls::client::danger::{
 };
 use tokio_rustls::rustls::client::{WebPkiServerVerifier, verify_server_name};
 use tokio_rustls::rustls::crypto::ring::default_provider;
+use tokio_rustls::rustls::crypto::{verify_tls12_signature, verify_tls13_signature};
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
@@ -37,9 +38,17 @@ pub struct TrustedCertificates {
 
 /// Adds the trusted certificates themselves to what a verifier of rustls accepts.
 #[derive(Debug)]
-struct Verifier<V: ?Sized> {
+pub(crate) struct Verifier<V: ?Sized> {
     chains: Arc<V>,
     digests: Vec<Vec<u8>>,
+}
+
+/// Which certificates of servers a client accepts. The server always has to prove that it has the key.
+#[derive(Debug)]
+pub(crate) enum ServerVerifier {
+    /// Trusted ones. They need this name, or without it the host of the server's address.
+    Trusted(Verifier<WebPkiServerVerifier>, Option<ServerName<'static>>),
+    AnyCertificate,
 }
 
 // === impl TrustedCertificates ===
@@ -106,12 +115,21 @@ impl TrustedCertificates {
 
     /// Verifies the certificates of servers.
     pub fn server_verifier(self) -> Arc<dyn ServerCertVerifier> {
+        self.verifier_of_name(None)
+    }
+
+    /// With a `name`, expects it in every certificate instead of the host of the server's address.
+    pub(crate) fn verifier_of_name(
+        self,
+        name: Option<ServerName<'static>>,
+    ) -> Arc<dyn ServerCertVerifier> {
         let (roots, provider) = (Arc::new(self.roots), Arc::new(default_provider()));
         let chains = WebPkiServerVerifier::builder_with_provider(roots, provider).build();
-        Arc::new(Verifier {
+        let verifier = Verifier {
             chains: chains.expect("there is at least one certificate"),
             digests: self.digests,
-        })
+        };
+        Arc::new(ServerVerifier::Trusted(verifier, name))
     }
 
     /// Requires a certificate of each client, and verifies it.
@@ -209,20 +227,24 @@ fn unix(time: SystemTime) -> UnixTime {
     UnixTime::since_unix_epoch(since_1970.unwrap_or_default())
 }
 
-impl ServerCertVerifier for Verifier<WebPkiServerVerifier> {
+impl ServerCertVerifier for ServerVerifier {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
+        host: &ServerName<'_>,
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let chains = &self.chains;
+        let (verifier, name) = match self {
+            ServerVerifier::Trusted(verifier, name) => (verifier, name.as_ref().unwrap_or(host)),
+            ServerVerifier::AnyCertificate => return Ok(ServerCertVerified::assertion()),
+        };
+        let chains = &verifier.chains;
         let verified =
             chains.verify_server_cert(certificate, intermediates, name, ocsp_response, now);
         verified.or_else(|error| {
-            let info = self.verify_directly(certificate, Purpose::Server, now, error)?;
+            let info = verifier.verify_directly(certificate, Purpose::Server, now, error)?;
             // Without -addext, `openssl req -x509` puts the name only into the subject. curl and Python accept that.
             let common_name = info.common_name.filter(|_| info.names.is_empty());
             if !common_name.is_some_and(|it| it.eq_ignore_ascii_case(&name.to_str())) {
@@ -238,8 +260,8 @@ impl ServerCertVerifier for Verifier<WebPkiServerVerifier> {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.chains
-            .verify_tls12_signature(message, certificate, signature)
+        let algorithms = default_provider().signature_verification_algorithms;
+        verify_tls12_signature(message, certificate, signature, &algorithms)
     }
 
     fn verify_tls13_signature(
@@ -248,12 +270,13 @@ impl ServerCertVerifier for Verifier<WebPkiServerVerifier> {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.chains
-            .verify_tls13_signature(message, certificate, signature)
+        let algorithms = default_provider().signature_verification_algorithms;
+        verify_tls13_signature(message, certificate, signature, &algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.chains.supported_verify_schemes()
+        let algorithms = default_provider().signature_verification_algorithms;
+        algorithms.supported_schemes()
     }
 }
 
