@@ -5,6 +5,9 @@ use std::time::Duration;
 use tidings_pacing::with_jitter;
 use ulid::Ulid;
 
+use crate::config::ClientConfig;
+use crate::error::ClientError;
+
 /// Exponential backoff with a maximum and jitter.
 ///
 /// The n-th delay is random, between half of `first × 2ⁿ` and all of it, and at most `max`. So retries keep a minimum
@@ -26,6 +29,27 @@ impl Backoff {
     /// Starts again with the first delay, after a success.
     pub fn reset(&mut self) {
         self.0.reset();
+    }
+
+    /// The backoff of a client's retries.
+    pub(crate) fn of(config: &ClientConfig) -> Self {
+        Self::new(config.retry_delay, config.retry_delay_max)
+    }
+
+    /// The delay before a retry after `error`. It is short if another server is available. Otherwise it is the next
+    /// delay of the backoff, or the agent's `Retry-After` if that is longer.
+    pub(crate) fn delay_after(
+        &mut self,
+        error: &ClientError,
+        is_other_available: bool,
+        config: &ClientConfig,
+    ) -> Duration {
+        match is_other_available {
+            true => random_up_to(config.retry_delay),
+            false => self
+                .next_delay()
+                .max(error.retry_after().unwrap_or_default()),
+        }
     }
 }
 

@@ -2,6 +2,8 @@
 
 use bytes::{Bytes, BytesMut};
 
+use crate::error::ClientError;
+
 /// Default limit of a line's length in bytes. It protects the client's memory from a faulty peer. Frames are
 /// smaller: the agent limits transactions to 4 MiB by default, and a line of its history to this value.
 pub const LINE_BYTES_MAX: usize = 256 * 1024 * 1024;
@@ -20,6 +22,12 @@ pub(crate) struct LineSplitter {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct LineTooLong {
     pub(crate) limit: usize,
+}
+
+impl From<LineTooLong> for ClientError {
+    fn from(LineTooLong { limit }: LineTooLong) -> ClientError {
+        ClientError::LineTooLong { limit }
+    }
 }
 
 impl LineSplitter {

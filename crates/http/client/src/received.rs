@@ -6,6 +6,11 @@ use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
+use crate::error::ClientError;
+
+/// The result of a request with a typed response.
+pub(crate) type Response<T> = Result<Received<T>, ClientError>;
+
 /// A response of an agent. It dereferences to the fields that this client knows, and serializes as the JSON that the
 /// agent sent, including the fields of later versions.
 #[derive(Clone, Debug, PartialEq, Eq)]

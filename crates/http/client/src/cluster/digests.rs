@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use reqwest::Method;
 use tidings_api_types::cluster::digests::Digests;
 use tidings_event::Index;
 
 use crate::error::ClientError;
-use crate::transport::client::{Client, ServerClient};
+use crate::transport::client::Client;
 
 /// Additional timeout: the server may have to read a hundred megabytes from a slow disk.
 const READING_EXTRA: Duration = Duration::from_secs(60);
@@ -32,21 +31,14 @@ impl Client {
     /// # Errors
     /// [`ClientError::Refused`] with the code `index_gone`: the frames are no longer retained.
     pub async fn history_digests(&self, request: DigestRequest) -> Result<Digests, ClientError> {
-        let number = |number: u64| number.to_string();
-        let (from, to) = (number(request.from.get()), number(request.to.get()));
-        let step = number(request.step);
+        let [from, to, step] =
+            [request.from.get(), request.to.get(), request.step].map(|it| it.to_string());
         let of = match request.reads_lines {
             true => "lines",
             false => "checksums",
         };
         let query = [("from", &*from), ("to", &*to), ("step", &*step), ("of", of)];
-        let query = &query;
-        let ask = |server: ServerClient| async move {
-            let url = server.url(&["v1", "history", "digests"], query);
-            let request = server.request(Method::GET, url);
-            let (_, body) = server.exchange(request, READING_EXTRA).await?;
-            server.decode(&body)
-        };
-        self.try_servers(ask).await
+        let path = ["v1", "history", "digests"];
+        self.read(&path, &query, READING_EXTRA).await
     }
 }

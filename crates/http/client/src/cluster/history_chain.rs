@@ -60,13 +60,7 @@ impl Client {
     /// As [`history_head`](Client::history_head).
     pub async fn history_links(&self, from: Index) -> Result<HistoryLinks, ClientError> {
         let from = from.get().to_string();
-        let query = &[("from", &*from)];
-        let ask = |server: ServerClient| async move {
-            let url = server.url(&["v1", "history", "chain"], query);
-            let request = server.request(Method::GET, url);
-            let (_, body) = server.exchange(request, Duration::ZERO).await?;
-            server.decode(&body)
-        };
-        self.try_servers(ask).await
+        let path = ["v1", "history", "chain"];
+        self.read(&path, &[("from", &from)], Duration::ZERO).await
     }
 }

@@ -1,11 +1,13 @@
 //! The servers of the cluster, and changes to them.
 
+use std::time::Duration;
+
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
 use tidings_api_types::cluster::servers::Server;
 
 use crate::error::ClientError;
-use crate::transport::client::{Client, ServerClient};
+use crate::transport::client::Client;
 
 /// All servers of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,11 +35,7 @@ impl Client {
     /// # Errors
     /// The agent does not respond, or rejects the request.
     pub async fn servers(&self) -> Result<Servers, ClientError> {
-        let ask = |server: ServerClient| async move {
-            let url = server.url(&["v1", "servers"], &[]);
-            server.exchange_json(server.request(Method::GET, url)).await
-        };
-        self.try_servers(ask).await
+        self.read(&["v1", "servers"], &[], Duration::ZERO).await
     }
 
     /// Makes a server a voter. `name` is its name or ID.
@@ -55,8 +53,7 @@ impl Client {
     /// # Errors
     /// As [`promote_server`](Client::promote_server).
     pub async fn remove_server(&self, name: &str) -> Result<ServersChanged, ClientError> {
-        self.request_json(Method::DELETE, &["v1", "servers", name], &[], None)
-            .await
+        self.delete_json(&["v1", "servers", name]).await
     }
 
     /// Makes another server the leader: `to`, or the one with the most complete log.
@@ -64,13 +61,11 @@ impl Client {
     /// # Errors
     /// As [`promote_server`](Client::promote_server).
     pub async fn transfer_leader(&self, to: Option<&str>) -> Result<ServersChanged, ClientError> {
-        let query: Vec<(&str, &str)> = to.iter().map(|to| ("to", *to)).collect();
-        self.request_json(
-            Method::POST,
-            &["v1", "servers", "transfer-leader"],
-            &query,
-            None,
-        )
-        .await
+        let (path, query) = (
+            ["v1", "servers", "transfer-leader"],
+            to.map(|to| ("to", to)),
+        );
+        self.request_json(Method::POST, &path, query.as_slice(), None)
+            .await
     }
 }

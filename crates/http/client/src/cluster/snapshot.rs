@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::Stream;
-use reqwest::header::{CONTENT_TYPE, HeaderValue};
+use reqwest::header::CONTENT_TYPE;
 use reqwest::{Body, Method, Response};
 use serde::{Deserialize, Serialize};
 use tidings_event::Index;
 
 use crate::error::ClientError;
-use crate::transport::client::{Client, ServerClient};
+use crate::transport::client::{Client, ServerClient, final_if_executed};
 
 /// Additional timeout for the start of a snapshot: the server serializes the state first.
 const SAVE_EXTRA: Duration = Duration::from_secs(60);
@@ -56,10 +56,7 @@ impl SnapshotPieces {
     /// The connection broke, the server failed, or no data arrived in time.
     pub async fn next(&mut self) -> Result<Option<Bytes>, ClientError> {
         let piece = tokio::time::timeout(PIECE_WAIT_MAX, self.response.chunk()).await;
-        let piece = piece.map_err(|_| ClientError::TimedOut {
-            address: self.server.address().to_owned(),
-            limit: PIECE_WAIT_MAX,
-        })?;
+        let piece = piece.map_err(|_| self.server.timed_out(PIECE_WAIT_MAX))?;
         piece.map_err(|error| self.server.transport_error(PIECE_WAIT_MAX, error))
     }
 }
@@ -115,25 +112,16 @@ impl Client {
     where
         S: Stream<Item = Result<Bytes, std::io::Error>> + Send + 'static,
     {
-        let query: &[(&str, &str)] = match any_timeline {
-            true => &[("any_timeline", "true")],
-            false => &[],
-        };
+        let query = any_timeline.then_some(("any_timeline", "true"));
         let ask = |server: ServerClient| {
-            let url = server.url(&["v1", "snapshot"], query);
-            let octets = HeaderValue::from_static("application/octet-stream");
+            let url = server.url(&["v1", "snapshot"], query.as_slice());
             let request = server
                 .request(Method::POST, url)
-                .header(CONTENT_TYPE, octets)
+                .header(CONTENT_TYPE, "application/octet-stream")
                 .body(Body::wrap_stream(body()));
             async move {
-                match server.exchange(request, RESTORE_WAIT_MAX).await {
-                    Ok((_, body)) => server.decode(&body).map(Ok),
-                    Err(error) if error.is_transient() && !error.is_not_executed() => {
-                        Ok(Err(error))
-                    }
-                    Err(error) => Err(error),
-                }
+                let answer = server.exchange(request, RESTORE_WAIT_MAX).await;
+                final_if_executed(answer.and_then(|(_, body)| server.decode(&body)))
             }
         };
         self.try_servers(ask).await?

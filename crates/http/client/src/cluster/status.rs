@@ -1,13 +1,14 @@
 //! Status of an agent.
 
-use reqwest::Method;
+use std::time::Duration;
+
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tidings_api_types::status::AgentStatus;
 
 use crate::error::ClientError;
 use crate::received::Received;
-use crate::transport::client::{Client, ServerClient};
+use crate::transport::client::Client;
 
 /// The response of `/v1/status`. It is not parsed further, since later versions may add fields.
 #[derive(Clone, Debug, PartialEq)]
@@ -43,10 +44,6 @@ impl Client {
     }
 
     async fn status_as<T: DeserializeOwned>(&self) -> Result<T, ClientError> {
-        let ask = |server: ServerClient| async move {
-            let url = server.url(&["v1", "status"], &[]);
-            server.exchange_json(server.request(Method::GET, url)).await
-        };
-        self.try_servers(ask).await
+        self.read(&["v1", "status"], &[], Duration::ZERO).await
     }
 }

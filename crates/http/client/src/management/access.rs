@@ -1,5 +1,4 @@
-use reqwest::Method;
-use serde_json::{Value, json};
+use serde_json::Value;
 use tidings_api_types::Done;
 use tidings_api_types::access::issuers::{Issuer, IssuerInfo, IssuerList};
 use tidings_api_types::access::policies::{Policy, PolicyInfo, PolicyList};
@@ -8,7 +7,7 @@ use tidings_api_types::access::tokens::{
 };
 
 use crate::error::ClientError;
-use crate::received::Received;
+use crate::received::{Received, Response};
 use crate::transport::client::Client;
 
 /// Tokens, policies and issuers of tokens.
@@ -17,9 +16,8 @@ impl Client {
     ///
     /// # Errors
     /// The agent does not respond, or rejects the request.
-    pub async fn list_tokens(&self) -> Result<Received<TokenList>, ClientError> {
-        self.request_json(Method::GET, &["v1", "tokens"], &[], None)
-            .await
+    pub async fn list_tokens(&self) -> Response<TokenList> {
+        self.get_json(&["v1", "tokens"]).await
     }
 
     /// Like [`Client::list_tokens`], with plain JSON.
@@ -31,51 +29,42 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the code `no_token`: it does not exist.
-    pub async fn get_token(&self, accessor: &str) -> Result<Received<TokenInfo>, ClientError> {
-        self.request_json(Method::GET, &["v1", "tokens", accessor], &[], None)
-            .await
+    pub async fn get_token(&self, accessor: &str) -> Response<TokenInfo> {
+        self.get_json(&["v1", "tokens", accessor]).await
     }
 
     /// Describes the client's own token.
     ///
     /// # Errors
     /// The agent does not respond, or rejects the request.
-    pub async fn own_token(&self) -> Result<Received<OwnToken>, ClientError> {
-        self.request_json(Method::GET, &["v1", "tokens", "self"], &[], None)
-            .await
+    pub async fn own_token(&self) -> Response<OwnToken> {
+        self.get_json(&["v1", "tokens", "self"]).await
     }
 
     /// Like [`Client::get_token`], or like [`Client::own_token`] for `self`, with plain JSON.
     pub async fn token(&self, accessor: &str) -> Result<Value, ClientError> {
-        self.request_json(Method::GET, &["v1", "tokens", accessor], &[], None)
-            .await
+        self.get_json(&["v1", "tokens", accessor]).await
     }
 
     /// Creates a token. Only this response contains its secret.
     ///
     /// # Errors
     /// [`ClientError::Refused`]: the request is invalid, or the client may not create tokens.
-    pub async fn add_token(
-        &self,
-        request: &TokenRequest,
-    ) -> Result<Received<CreatedToken>, ClientError> {
-        self.request_json(Method::POST, &["v1", "tokens"], &[], Some(&json!(request)))
-            .await
+    pub async fn add_token(&self, request: &TokenRequest) -> Response<CreatedToken> {
+        self.post_json(&["v1", "tokens"], request).await
     }
 
     /// Like [`Client::add_token`], with plain JSON.
     pub async fn create_token(&self, request: &Value) -> Result<Value, ClientError> {
-        self.request_json(Method::POST, &["v1", "tokens"], &[], Some(request))
-            .await
+        self.post_json(&["v1", "tokens"], request).await
     }
 
     /// Revokes a token.
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the code `no_token`: it does not exist.
-    pub async fn delete_token(&self, accessor: &str) -> Result<Received<Done>, ClientError> {
-        self.request_json(Method::DELETE, &["v1", "tokens", accessor], &[], None)
-            .await
+    pub async fn delete_token(&self, accessor: &str) -> Response<Done> {
+        self.delete_json(&["v1", "tokens", accessor]).await
     }
 
     /// Like [`Client::delete_token`], with plain JSON.
@@ -87,9 +76,8 @@ impl Client {
     ///
     /// # Errors
     /// The agent does not respond, or rejects the request.
-    pub async fn list_policies(&self) -> Result<Received<PolicyList>, ClientError> {
-        self.request_json(Method::GET, &["v1", "policies"], &[], None)
-            .await
+    pub async fn list_policies(&self) -> Response<PolicyList> {
+        self.get_json(&["v1", "policies"]).await
     }
 
     /// Like [`Client::list_policies`], with plain JSON.
@@ -101,9 +89,8 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the code `no_policy`: it does not exist.
-    pub async fn get_policy(&self, name: &str) -> Result<Received<PolicyInfo>, ClientError> {
-        self.request_json(Method::GET, &["v1", "policies", name], &[], None)
-            .await
+    pub async fn get_policy(&self, name: &str) -> Response<PolicyInfo> {
+        self.get_json(&["v1", "policies", name]).await
     }
 
     /// Like [`Client::get_policy`], with plain JSON.
@@ -115,33 +102,21 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the code `policy_invalid`: the message says why.
-    pub async fn set_policy(
-        &self,
-        name: &str,
-        policy: &Policy,
-    ) -> Result<Received<PolicyInfo>, ClientError> {
-        self.request_json(
-            Method::PUT,
-            &["v1", "policies", name],
-            &[],
-            Some(&json!(policy)),
-        )
-        .await
+    pub async fn set_policy(&self, name: &str, policy: &Policy) -> Response<PolicyInfo> {
+        self.put_json(&["v1", "policies", name], policy).await
     }
 
     /// Like [`Client::set_policy`], with plain JSON.
     pub async fn put_policy(&self, name: &str, policy: &Value) -> Result<Value, ClientError> {
-        self.request_json(Method::PUT, &["v1", "policies", name], &[], Some(policy))
-            .await
+        self.put_json(&["v1", "policies", name], policy).await
     }
 
     /// Deletes a policy.
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the code `no_policy`: it does not exist.
-    pub async fn remove_policy(&self, name: &str) -> Result<Received<Done>, ClientError> {
-        self.request_json(Method::DELETE, &["v1", "policies", name], &[], None)
-            .await
+    pub async fn remove_policy(&self, name: &str) -> Response<Done> {
+        self.delete_json(&["v1", "policies", name]).await
     }
 
     /// Like [`Client::remove_policy`], with plain JSON.
@@ -153,9 +128,8 @@ impl Client {
     ///
     /// # Errors
     /// The agent does not respond, or rejects the request.
-    pub async fn list_issuers(&self) -> Result<Received<IssuerList>, ClientError> {
-        self.request_json(Method::GET, &["v1", "issuers"], &[], None)
-            .await
+    pub async fn list_issuers(&self) -> Response<IssuerList> {
+        self.get_json(&["v1", "issuers"]).await
     }
 
     /// Like [`Client::list_issuers`], with plain JSON.
@@ -167,33 +141,21 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the code `issuer_invalid`: the message says why.
-    pub async fn set_issuer(
-        &self,
-        name: &str,
-        issuer: &Issuer,
-    ) -> Result<Received<IssuerInfo>, ClientError> {
-        self.request_json(
-            Method::PUT,
-            &["v1", "issuers", name],
-            &[],
-            Some(&json!(issuer)),
-        )
-        .await
+    pub async fn set_issuer(&self, name: &str, issuer: &Issuer) -> Response<IssuerInfo> {
+        self.put_json(&["v1", "issuers", name], issuer).await
     }
 
     /// Like [`Client::set_issuer`], with plain JSON.
     pub async fn put_issuer(&self, name: &str, issuer: &Value) -> Result<Value, ClientError> {
-        self.request_json(Method::PUT, &["v1", "issuers", name], &[], Some(issuer))
-            .await
+        self.put_json(&["v1", "issuers", name], issuer).await
     }
 
     /// Deletes an issuer of tokens.
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the code `no_issuer`: it does not exist.
-    pub async fn remove_issuer(&self, name: &str) -> Result<Received<Done>, ClientError> {
-        self.request_json(Method::DELETE, &["v1", "issuers", name], &[], None)
-            .await
+    pub async fn remove_issuer(&self, name: &str) -> Response<Done> {
+        self.delete_json(&["v1", "issuers", name]).await
     }
 
     /// Like [`Client::remove_issuer`], with plain JSON.

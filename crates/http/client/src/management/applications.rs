@@ -1,12 +1,11 @@
-use reqwest::Method;
-use serde_json::{Value, json};
+use serde_json::Value;
 use tidings_api_types::Done;
 use tidings_api_types::access::applications::{
     ApplicationChange, ApplicationInfo, ApplicationList,
 };
 
 use crate::error::ClientError;
-use crate::received::Received;
+use crate::received::{Received, Response};
 use crate::transport::client::Client;
 
 /// Applications: programs with a secret and a role of their own.
@@ -15,9 +14,8 @@ impl Client {
     ///
     /// # Errors
     /// The agent does not respond, or rejects the request.
-    pub async fn list_applications(&self) -> Result<Received<ApplicationList>, ClientError> {
-        self.request_json(Method::GET, &["v1", "apps"], &[], None)
-            .await
+    pub async fn list_applications(&self) -> Response<ApplicationList> {
+        self.get_json(&["v1", "apps"]).await
     }
 
     /// Like [`Client::list_applications`], with plain JSON.
@@ -33,24 +31,21 @@ impl Client {
         &self,
         id: &str,
         change: &ApplicationChange,
-    ) -> Result<Received<ApplicationInfo>, ClientError> {
-        self.request_json(Method::PUT, &["v1", "apps", id], &[], Some(&json!(change)))
-            .await
+    ) -> Response<ApplicationInfo> {
+        self.put_json(&["v1", "apps", id], change).await
     }
 
     /// Like [`Client::set_application`], with plain JSON.
     pub async fn put_application(&self, id: &str, change: &Value) -> Result<Value, ClientError> {
-        self.request_json(Method::PUT, &["v1", "apps", id], &[], Some(change))
-            .await
+        self.put_json(&["v1", "apps", id], change).await
     }
 
     /// Removes an application.
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the code `no_application`: it does not exist.
-    pub async fn delete_application(&self, id: &str) -> Result<Received<Done>, ClientError> {
-        self.request_json(Method::DELETE, &["v1", "apps", id], &[], None)
-            .await
+    pub async fn delete_application(&self, id: &str) -> Response<Done> {
+        self.delete_json(&["v1", "apps", id]).await
     }
 
     /// Like [`Client::delete_application`], with plain JSON.

@@ -1,10 +1,9 @@
-use reqwest::Method;
-use serde_json::{Value, json};
+use serde_json::Value;
 use tidings_api_types::Done;
 use tidings_api_types::catalog::{RegisteredType, TypeList};
 
 use crate::error::ClientError;
-use crate::received::Received;
+use crate::received::{Received, Response};
 use crate::transport::client::Client;
 
 /// The catalog of event types.
@@ -18,15 +17,14 @@ impl Client {
     ///
     /// # Errors
     /// The agent does not respond, or rejects the request.
-    pub async fn list_types(&self) -> Result<Received<TypeList>, ClientError> {
+    pub async fn list_types(&self) -> Response<TypeList> {
         let query = [("rules", "true")];
         self.item_list(&["v1", "catalog"], &query, "Types").await
     }
 
     /// Like [`Client::list_types`], with plain JSON.
     pub async fn catalog_with_rules(&self) -> Result<Value, ClientError> {
-        let query = [("rules", "true")];
-        self.item_list(&["v1", "catalog"], &query, "Types").await
+        self.list_types().await.map(Received::into_json)
     }
 
     /// Registers an event type, or replaces its registration.
@@ -34,13 +32,9 @@ impl Client {
     /// # Errors
     /// [`ClientError::Refused`] with the code `schema_invalid` or `rules_invalid`. An agent of a version without rules
     /// rejects them with `type_invalid`.
-    pub async fn set_type(
-        &self,
-        registered: &RegisteredType,
-    ) -> Result<Received<RegisteredType>, ClientError> {
+    pub async fn set_type(&self, registered: &RegisteredType) -> Response<RegisteredType> {
         let path = ["v1", "catalog", &registered.topic, &registered.r#type];
-        self.request_json(Method::PUT, &path, &[], Some(&json!(registered)))
-            .await
+        self.put_json(&path, registered).await
     }
 
     /// Like [`Client::set_type`], with plain JSON: `{"Means":…,"Schema":…,"Check":…,"Rules":…}`.
@@ -51,21 +45,16 @@ impl Client {
         registered: &Value,
     ) -> Result<Value, ClientError> {
         let path = ["v1", "catalog", topic, event_type];
-        self.request_json(Method::PUT, &path, &[], Some(registered))
-            .await
+        self.put_json(&path, registered).await
     }
 
     /// Removes an event type from the catalog.
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the code `no_type`: it is not registered.
-    pub async fn delete_type(
-        &self,
-        topic: &str,
-        event_type: &str,
-    ) -> Result<Received<Done>, ClientError> {
+    pub async fn delete_type(&self, topic: &str, event_type: &str) -> Response<Done> {
         let path = ["v1", "catalog", topic, event_type];
-        self.request_json(Method::DELETE, &path, &[], None).await
+        self.delete_json(&path).await
     }
 
     /// Like [`Client::delete_type`], with plain JSON.

@@ -1,10 +1,11 @@
 use reqwest::Method;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tidings_api_types::Done;
 use tidings_api_types::counters::{Counter, CounterDefinition, CounterList};
 
 use crate::error::ClientError;
-use crate::received::Received;
+use crate::received::{Received, Response};
 use crate::transport::client::Client;
 
 /// Counters of events, which `/v1/metrics` exports.
@@ -13,9 +14,8 @@ impl Client {
     ///
     /// # Errors
     /// The agent does not respond, or rejects the request.
-    pub async fn list_counters(&self) -> Result<Received<CounterList>, ClientError> {
-        self.request_json(Method::GET, &["v1", "counters"], &[], None)
-            .await
+    pub async fn list_counters(&self) -> Response<CounterList> {
+        self.get_json(&["v1", "counters"]).await
     }
 
     /// Like [`Client::list_counters`], with plain JSON.
@@ -27,9 +27,8 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the code `no_counter`: it does not exist.
-    pub async fn get_counter(&self, name: &str) -> Result<Received<Counter>, ClientError> {
-        self.request_json(Method::GET, &["v1", "counters", name], &[], None)
-            .await
+    pub async fn get_counter(&self, name: &str) -> Response<Counter> {
+        self.get_json(&["v1", "counters", name]).await
     }
 
     /// Like [`Client::get_counter`], with plain JSON.
@@ -47,16 +46,8 @@ impl Client {
         name: &str,
         definition: &CounterDefinition,
         new: bool,
-    ) -> Result<Received<Counter>, ClientError> {
-        let query = new.then_some(("new", "true"));
-        let path = ["v1", "counters", name];
-        self.request_json(
-            Method::PUT,
-            &path,
-            query.as_slice(),
-            Some(&json!(definition)),
-        )
-        .await
+    ) -> Response<Counter> {
+        self.send_counter(name, &json!(definition), new).await
     }
 
     /// Like [`Client::set_counter`], with plain JSON.
@@ -66,6 +57,15 @@ impl Client {
         definition: &Value,
         new: bool,
     ) -> Result<Value, ClientError> {
+        self.send_counter(name, definition, new).await
+    }
+
+    async fn send_counter<T: DeserializeOwned>(
+        &self,
+        name: &str,
+        definition: &Value,
+        new: bool,
+    ) -> Result<T, ClientError> {
         let query = new.then_some(("new", "true"));
         let path = ["v1", "counters", name];
         self.request_json(Method::PUT, &path, query.as_slice(), Some(definition))
@@ -76,9 +76,8 @@ impl Client {
     ///
     /// # Errors
     /// As [`Client::get_counter`].
-    pub async fn delete_counter(&self, name: &str) -> Result<Received<Done>, ClientError> {
-        self.request_json(Method::DELETE, &["v1", "counters", name], &[], None)
-            .await
+    pub async fn delete_counter(&self, name: &str) -> Response<Done> {
+        self.delete_json(&["v1", "counters", name]).await
     }
 
     /// Like [`Client::delete_counter`], with plain JSON.

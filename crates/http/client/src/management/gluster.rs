@@ -1,11 +1,11 @@
 use reqwest::Method;
-use serde_json::{Value, json};
+use serde_json::Value;
 use tidings_api_types::gluster::{GlusterHealth, GlusterSettings, GlusterSettingsChange};
 use tidings_api_types::pool::Peer;
 
 use crate::cluster::status::Status;
 use crate::error::ClientError;
-use crate::received::Received;
+use crate::received::{Received, Response};
 use crate::transport::client::Client;
 
 const PATH: [&str; 3] = ["v1", "gluster", "settings"];
@@ -16,7 +16,7 @@ impl Client {
     ///
     /// # Errors
     /// The agent does not respond, or rejects the request.
-    pub async fn get_gluster_settings(&self) -> Result<Received<GlusterSettings>, ClientError> {
+    pub async fn get_gluster_settings(&self) -> Response<GlusterSettings> {
         // Consistent, so that it includes all earlier changes.
         let query = [("consistent", "true")];
         self.request_json(Method::GET, &PATH, &query, None).await
@@ -34,24 +34,22 @@ impl Client {
     pub async fn set_gluster_settings(
         &self,
         change: &GlusterSettingsChange,
-    ) -> Result<Received<GlusterSettings>, ClientError> {
-        self.request_json(Method::PUT, &PATH, &[], Some(&json!(change)))
-            .await
+    ) -> Response<GlusterSettings> {
+        self.put_json(&PATH, change).await
     }
 
     /// Like [`Client::set_gluster_settings`], with plain JSON.
     pub async fn change_gluster_settings(&self, change: &Value) -> Result<Value, ClientError> {
-        self.request_json(Method::PUT, &PATH, &[], Some(change))
-            .await
+        self.put_json(&PATH, change).await
     }
 
     /// Returns the parts of the agent's status that tell whether it stores Gluster's events. Needs no token.
     ///
     /// # Errors
     /// The agent does not respond, or is of a version without this route.
-    pub async fn get_gluster_health(&self) -> Result<Received<GlusterHealth>, ClientError> {
+    pub async fn get_gluster_health(&self) -> Response<GlusterHealth> {
         let path = ["v1", "health", "gluster"];
-        self.request_json(Method::GET, &path, &[], None).await
+        self.get_json(&path).await
     }
 
     /// Like [`Client::get_gluster_health`], with plain JSON.
@@ -63,9 +61,8 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the status 501: the agent is not in a pool.
-    pub async fn list_peers(&self) -> Result<Received<Vec<Peer>>, ClientError> {
-        self.request_json(Method::GET, &["v1", "peers"], &[], None)
-            .await
+    pub async fn list_peers(&self) -> Response<Vec<Peer>> {
+        self.get_json(&["v1", "peers"]).await
     }
 
     /// Like [`Client::list_peers`], with plain JSON.

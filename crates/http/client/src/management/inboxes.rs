@@ -8,31 +8,26 @@ use tidings_api_types::inboxes::{
     InboxDeliveries, InboxList, Trial, TrialResult,
 };
 
-use crate::error::ClientError;
-use crate::received::Received;
+use crate::received::Response;
 use crate::transport::client::Client;
 
-type Response<T> = Result<Received<T>, ClientError>;
-
 /// Inboxes, at which other systems deliver their webhooks. If an inbox must exist and does not, the error is
-/// [`ClientError::Refused`] with the code `no_inbox`.
+/// [`ClientError::Refused`](crate::ClientError::Refused) with the code `no_inbox`.
 impl Client {
     /// Lists the inboxes.
     pub async fn list_inboxes(&self) -> Response<InboxList> {
-        self.request_json(Method::GET, &["v1", "inboxes"], &[], None)
-            .await
+        self.get_json(&["v1", "inboxes"]).await
     }
 
     /// Returns an inbox, without its secret.
     pub async fn get_inbox(&self, name: &str) -> Response<Inbox> {
-        self.request_json(Method::GET, &["v1", "inboxes", name], &[], None)
-            .await
+        self.get_json(&["v1", "inboxes", name]).await
     }
 
     /// Adds an inbox. Only this response has its generated secret.
     ///
     /// # Errors
-    /// [`ClientError::Refused`] with the code `inbox_invalid` or `inbox_exists`.
+    /// [`ClientError::Refused`](crate::ClientError::Refused) with the code `inbox_invalid` or `inbox_exists`.
     pub async fn add_inbox(&self, name: &str, settings: &InboxChange) -> Response<Inbox> {
         let (path, query) = (["v1", "inboxes", name], [("new", "true")]);
         self.request_json(Method::PUT, &path, &query, Some(&json!(settings)))
@@ -48,33 +43,31 @@ impl Client {
 
     /// Removes an inbox and its failed deliveries.
     pub async fn delete_inbox(&self, name: &str) -> Response<Done> {
-        self.request_json(Method::DELETE, &["v1", "inboxes", name], &[], None)
-            .await
+        self.delete_json(&["v1", "inboxes", name]).await
     }
 
     /// Returns what a body would become, and stores nothing.
     pub async fn try_inbox(&self, name: &str, trial: &Trial) -> Response<TrialResult> {
         let path = ["v1", "inboxes", name, "try"];
-        self.request_json(Method::POST, &path, &[], Some(&json!(trial)))
-            .await
+        self.post_json(&path, trial).await
     }
 
     /// Lists the last deliveries of an inbox with their results.
     pub async fn list_inbox_deliveries(&self, name: &str) -> Response<InboxDeliveries> {
         let path = ["v1", "inboxes", name, "deliveries"];
-        self.request_json(Method::GET, &path, &[], None).await
+        self.get_json(&path).await
     }
 
     /// Lists the stored deliveries of an inbox that could not be mapped.
     pub async fn list_failed_deliveries(&self, name: &str) -> Response<FailedDeliveries> {
         let path = ["v1", "inboxes", name, "failed"];
-        self.request_json(Method::GET, &path, &[], None).await
+        self.get_json(&path).await
     }
 
     /// Returns a failed delivery with its headers and body.
     pub async fn get_failed_delivery(&self, name: &str, id: &str) -> Response<FailedDelivery> {
         let path = ["v1", "inboxes", name, "failed", id];
-        self.request_json(Method::GET, &path, &[], None).await
+        self.get_json(&path).await
     }
 
     /// Maps all failed deliveries again, or the one with this ID. If the response has a `next`, call it again with that

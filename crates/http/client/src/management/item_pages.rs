@@ -3,13 +3,12 @@
 
 use std::time::Duration;
 
-use reqwest::Method;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::error::ClientError;
 use crate::state::list::next_page_token;
-use crate::transport::client::{Client, ServerClient};
+use crate::transport::client::Client;
 
 /// Items in one page, as many as agents send at most. An item has up to 64 KiB.
 const PAGE_ITEMS: &str = "1000";
@@ -48,12 +47,7 @@ impl Client {
         let mut query = query.to_vec();
         query.push(("per_page", PAGE_ITEMS));
         query.extend(token.map(|token| ("next_token", token)));
-        let query = &query;
-        let ask = |server: ServerClient| async move {
-            let request = server.request(Method::GET, server.url(path, query));
-            let (headers, body) = server.exchange(request, Duration::ZERO).await?;
-            Ok((server.decode(&body)?, next_page_token(&headers)))
-        };
-        self.try_servers(ask).await
+        let (headers, page) = self.read_with_headers(path, &query, Duration::ZERO).await?;
+        Ok((page, next_page_token(&headers)))
     }
 }

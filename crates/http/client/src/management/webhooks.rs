@@ -10,10 +10,8 @@ use tidings_api_types::webhooks::{
 };
 
 use crate::error::ClientError;
-use crate::received::Received;
+use crate::received::{Received, Response};
 use crate::transport::client::Client;
-
-type Response<T> = Result<Received<T>, ClientError>;
 
 /// Webhooks. A `name` can also be the URL of a webhook. If the webhook must exist and does not, the error is
 /// [`ClientError::Refused`] with the code `no_webhook`.
@@ -25,8 +23,7 @@ impl Client {
 
     /// Returns a webhook.
     pub async fn get_webhook(&self, name: &str) -> Response<WebhookDetails> {
-        self.request_json(Method::GET, &["v1", "webhooks", name], &[], None)
-            .await
+        self.get_json(&["v1", "webhooks", name]).await
     }
 
     /// Adds a webhook or changes it. Fields missing in `change` keep their values.
@@ -44,8 +41,7 @@ impl Client {
 
     /// Removes a webhook.
     pub async fn delete_webhook(&self, name: &str) -> Response<Done> {
-        self.request_json(Method::DELETE, &["v1", "webhooks", name], &[], None)
-            .await
+        self.delete_json(&["v1", "webhooks", name]).await
     }
 
     /// Sends a test event to a webhook, from one server or from all. With a `change`, it tests the webhook as it would
@@ -83,7 +79,7 @@ impl Client {
     /// [`ClientError::Refused`] with the code `no_attempt`: the log does not have it.
     pub async fn get_attempt(&self, name: &str, id: u64) -> Response<Attempt> {
         let path = ["v1", "webhooks", name, "attempts", &id.to_string()];
-        self.request_json(Method::GET, &path, &[], None).await
+        self.get_json(&path).await
     }
 
     /// Sends the events of an attempt again, and returns their number.
@@ -100,7 +96,7 @@ impl Client {
     /// Lists the dead letters of a webhook.
     pub async fn list_dead_letters(&self, name: &str) -> Response<DeadLetters> {
         let path = ["v1", "webhooks", name, "dead"];
-        self.request_json(Method::GET, &path, &[], None).await
+        self.get_json(&path).await
     }
 
     /// Retries or deletes dead letters of a webhook: the one with this `id`, or all of them.
@@ -177,8 +173,7 @@ impl Client {
     /// Like [`check_webhook`](Client::check_webhook), with a change.
     pub async fn try_webhook(&self, name: &str, change: &Value) -> Result<Value, ClientError> {
         let path = ["v1", "webhooks", name, "test"];
-        self.request_json(Method::POST, &path, &[], Some(change))
-            .await
+        self.post_json(&path, change).await
     }
 
     /// Like [`list_deliveries`](Client::list_deliveries).

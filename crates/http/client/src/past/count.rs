@@ -1,4 +1,4 @@
-//! How many, by what: exact counts of the history's events.
+//! Counts the events of the history exactly, grouped by fields.
 //!
 //! When the agent reaches its limit of time or groups, it answers for a part of the history. The client requests the
 //! other parts, and adds them up.
@@ -144,7 +144,7 @@ impl Client {
     ) -> Result<Counts, ClientError> {
         let mut reader = HistoryReader::new(self);
         let shared = request.parameters(self, part_time);
-        // The agent applies `top` only if it answers the whole question at once.
+        // The agent applies `top` only if it answers the whole query in one response.
         let mut parameters = shared.clone();
         parameters.extend(request.top.map(|top| ("top", top.to_string())));
         let mut part = read_part(&mut reader, &parameters, part_time).await?;
@@ -203,10 +203,10 @@ async fn read_part(
         // A 404 without a code does not come from an agent.
         ClientError::Refused {
             status: 404, code, ..
-        } if code != "http_404" => ClientError::Unsupported {
-            address: reader.client().address(),
-            feature: "counting events",
-        },
+        } if code != "http_404" => reader
+            .client()
+            .current_server()
+            .unsupported("counting events"),
         _ => error,
     })
 }

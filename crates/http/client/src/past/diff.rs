@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use reqwest::Method;
 use tidings_api_types::ErrorCode;
 use tidings_api_types::history::Diff;
 
@@ -61,19 +60,11 @@ impl Client {
         query.extend(request.all.then_some(("all", "true")));
         let query = &query;
         let ask = |server: ServerClient| async move {
-            let url = server.url(&["v1", "history", "diff"], query);
-            match server
-                .exchange(server.request(Method::GET, url), time)
-                .await
-            {
-                Ok((_, body)) => server.decode(&body),
+            match server.read(&["v1", "history", "diff"], query, time).await {
                 Err(error) if error.error_code() == Some(ErrorCode::NoSuchPath) => {
-                    Err(ClientError::Unsupported {
-                        address: server.address().to_owned(),
-                        feature: "comparing versions",
-                    })
+                    Err(server.unsupported("comparing versions"))
                 }
-                Err(error) => Err(error),
+                answer => Ok(answer?.1),
             }
         };
         self.try_servers(ask).await

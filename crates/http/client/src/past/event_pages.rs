@@ -1,4 +1,4 @@
-//! What happened: the matching events of the history, page by page.
+//! Reads the matching events of the history, page by page.
 
 use std::time::Duration;
 
@@ -114,14 +114,8 @@ impl Client {
         place: HistoryPlace,
         frames: u16,
     ) -> Result<EventPage, ClientError> {
-        read_page(
-            &mut HistoryReader::new(self),
-            selection,
-            place,
-            frames,
-            true,
-        )
-        .await
+        let mut reader = HistoryReader::new(self);
+        read_page(&mut reader, selection, place, frames, true).await
     }
 }
 
@@ -230,18 +224,11 @@ async fn read_page(
     let mut parameters = selection.parameters(reader.client());
     parameters.push(("limit", frames.to_string()));
     parameters.extend(summaries.then(|| ("summary", "true".to_owned())));
-    parameters.extend(match place {
-        HistoryPlace::Newest => None,
-        HistoryPlace::Before(index) => Some(("before", index.to_string())),
-        HistoryPlace::After(index) => Some(("after", index.to_string())),
-    });
+    parameters.extend(place.parameter());
     let path = ["v1", "history"];
     let page: EventPage = reader.get(&path, &parameters, Duration::ZERO).await?;
     match (page.more, selection.newer_feature()) {
-        (None, Some(feature)) => Err(ClientError::Unsupported {
-            address: reader.client().address(),
-            feature,
-        }),
+        (None, Some(feature)) => Err(reader.client().current_server().unsupported(feature)),
         _ => Ok(page),
     }
 }

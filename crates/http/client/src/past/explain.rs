@@ -8,8 +8,7 @@ use tidings_api_types::ErrorCode;
 use tidings_api_types::history::{EventContext, ObjectHistory, PrecedingChanges};
 use tidings_event::{Index, Timestamp};
 
-use crate::error::ClientError;
-use crate::received::Received;
+use crate::received::Response;
 use crate::transport::client::Client;
 
 impl Client {
@@ -17,12 +16,8 @@ impl Client {
     /// event at the index.
     ///
     /// # Errors
-    /// [`ClientError::Refused`] with the code `no_event`.
-    pub async fn event_context(
-        &self,
-        index: Index,
-        id: Option<&str>,
-    ) -> Result<Received<EventContext>, ClientError> {
+    /// [`ClientError::Refused`](crate::ClientError::Refused) with the code `no_event`.
+    pub async fn event_context(&self, index: Index, id: Option<&str>) -> Response<EventContext> {
         let index = index.to_string();
         let mut query = vec![("index", index.as_str())];
         query.extend(id.map(|id| ("id", id)));
@@ -38,7 +33,7 @@ impl Client {
         index: Index,
         id: Option<&str>,
         window: Duration,
-    ) -> Result<Received<PrecedingChanges>, ClientError> {
+    ) -> Response<PrecedingChanges> {
         let (index, window) = (index.to_string(), format!("{}ms", window.as_millis()));
         let mut query = vec![("index", index.as_str()), ("window", &window)];
         query.extend(id.map(|id| ("id", id)));
@@ -49,13 +44,13 @@ impl Client {
     /// time.
     ///
     /// # Errors
-    /// [`ClientError::Refused`] with the code `no_object`.
+    /// [`ClientError::Refused`](crate::ClientError::Refused) with the code `no_object`.
     pub async fn object_history(
         &self,
         topic: &str,
         key: &str,
         since: Option<Timestamp>,
-    ) -> Result<Received<ObjectHistory>, ClientError> {
+    ) -> Response<ObjectHistory> {
         let (object, since) = (format!("{topic}:{key}"), since.map(|it| it.to_string()));
         let mut query = self.namespace_query(None);
         query.push(("topic", &object));
@@ -67,16 +62,14 @@ impl Client {
         &self,
         route: &str,
         query: &[(&str, &str)],
-    ) -> Result<Received<T>, ClientError> {
-        let answer = self
-            .request_json(Method::GET, &["v1", "history", route], query, None)
-            .await;
-        answer.map_err(|error| match error.error_code() {
-            Some(ErrorCode::NoSuchPath) => ClientError::Unsupported {
-                address: self.address(),
-                feature: "explaining events and objects",
-            },
-            _ => error,
-        })
+    ) -> Response<T> {
+        let path = ["v1", "history", route];
+        match self.request_json(Method::GET, &path, query, None).await {
+            Err(error) if error.error_code() == Some(ErrorCode::NoSuchPath) => {
+                let feature = "explaining events and objects";
+                Err(self.current_server().unsupported(feature))
+            }
+            answer => answer,
+        }
     }
 }

@@ -1,11 +1,10 @@
 use std::time::Duration;
 
-use reqwest::Method;
 use tidings_api_types::history::{HistoryPage, HistoryRates};
 use tidings_event::{Index, Timestamp, filter_with_search};
 
 use crate::error::ClientError;
-use crate::transport::client::{Client, ServerClient};
+use crate::transport::client::Client;
 
 /// Selects events of the history.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -38,6 +37,17 @@ pub enum HistoryPlace {
     After(Index),
 }
 
+impl HistoryPlace {
+    /// The parameter of a request for this page.
+    pub(crate) fn parameter(self) -> Option<(&'static str, String)> {
+        match self {
+            HistoryPlace::Newest => None,
+            HistoryPlace::Before(index) => Some(("before", index.to_string())),
+            HistoryPlace::After(index) => Some(("after", index.to_string())),
+        }
+    }
+}
+
 impl Client {
     /// Requests a page of the history with at most `limit` frames (1 to 1000).
     ///
@@ -49,21 +59,11 @@ impl Client {
         place: HistoryPlace,
         limit: u16,
     ) -> Result<HistoryPage, ClientError> {
-        let limit = limit.to_string();
-        let (index, name) = match place {
-            HistoryPlace::Newest => (String::new(), None),
-            HistoryPlace::Before(index) => (index.to_string(), Some("before")),
-            HistoryPlace::After(index) => (index.to_string(), Some("after")),
-        };
+        let (limit, place) = (limit.to_string(), place.parameter());
         let mut query = self.history_query(request);
         query.push(("limit", &limit));
-        query.extend(name.map(|name| (name, index.as_str())));
-        let query = &query;
-        let ask = |server: ServerClient| async move {
-            let url = server.url(&["v1", "history"], query);
-            server.exchange_json(server.request(Method::GET, url)).await
-        };
-        self.try_servers(ask).await
+        query.extend(place.as_ref().map(|(name, index)| (*name, index.as_str())));
+        self.read(&["v1", "history"], &query, Duration::ZERO).await
     }
 
     /// Asks for the index of the first frame from this time on, at which a stream can start. If there is none yet, it is
@@ -73,15 +73,11 @@ impl Client {
     /// As [`history`](Client::history).
     pub async fn history_index_at(&self, time: Timestamp) -> Result<Index, ClientError> {
         let time = time.to_string();
-        let query = &[("after", time.as_str()), ("limit", "1")];
-        let ask = |server: ServerClient| async move {
-            let url = server.url(&["v1", "history"], query);
-            let page: HistoryPage = server
-                .exchange_json(server.request(Method::GET, url))
-                .await?;
-            Ok(page.from)
-        };
-        self.try_servers(ask).await
+        let query = [("after", time.as_str()), ("limit", "1")];
+        let page: HistoryPage = self
+            .read(&["v1", "history"], &query, Duration::ZERO)
+            .await?;
+        Ok(page.from)
     }
 
     /// Requests the number of events between two times, in at most 240 steps of at least a second.
@@ -99,12 +95,8 @@ impl Client {
         let step = format!("{}ms", step.as_millis());
         let mut query = self.history_query(request);
         query.extend([("from", from.as_str()), ("to", &to), ("step", &step)]);
-        let query = &query;
-        let ask = |server: ServerClient| async move {
-            let url = server.url(&["v1", "history", "rates"], query);
-            server.exchange_json(server.request(Method::GET, url)).await
-        };
-        self.try_servers(ask).await
+        let path = ["v1", "history", "rates"];
+        self.read(&path, &query, Duration::ZERO).await
     }
 
     fn history_query<'a>(&'a self, request: &'a HistoryRequest) -> Vec<(&'a str, &'a str)> {

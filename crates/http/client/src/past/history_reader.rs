@@ -1,8 +1,7 @@
-//! Sends the requests of one question, and checks that their answers belong to the same history.
+//! Sends the requests of one query, and checks that their answers belong to the same history.
 
 use std::time::Duration;
 
-use reqwest::Method;
 use serde::de::DeserializeOwned;
 use tidings_api_types::ErrorCode;
 use tidings_event::Index;
@@ -18,7 +17,7 @@ pub(crate) trait PartialAnswer: DeserializeOwned {
     fn newest(&self) -> Index;
 }
 
-/// The history as of a question's first response. Later requests may go to other servers.
+/// The history as of a query's first response. Later requests may go to other servers.
 #[derive(Debug)]
 pub(crate) struct HistoryReader {
     client: Client,
@@ -55,9 +54,8 @@ impl HistoryReader {
         let query: &Vec<(&str, &str)> = &query.collect();
         let this = &*self;
         let ask = |server: ServerClient| async move {
-            let request = server.request(Method::GET, server.url(path, query));
-            let (headers, body) = server.exchange(request, extra).await?;
-            let (timeline, answer) = (timeline_of(&headers), server.decode::<T>(&body)?);
+            let (headers, answer) = server.read::<T>(path, query, extra).await?;
+            let timeline = timeline_of(&headers);
             this.check(timeline.as_deref(), answer.newest())?;
             Ok((timeline, answer))
         };

@@ -1,12 +1,11 @@
 //! The nodes that reported an event.
 
-use reqwest::Method;
 use serde_json::Value;
 use tidings_api_types::reporters::Reporters;
 use tidings_event::Index;
 
 use crate::error::ClientError;
-use crate::received::Received;
+use crate::received::{Received, Response};
 use crate::transport::client::Client;
 
 impl Client {
@@ -14,9 +13,9 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the code `no_reporters`: no reports of this event are known.
-    pub async fn list_reporters(&self, index: Index) -> Result<Received<Reporters>, ClientError> {
+    pub async fn list_reporters(&self, index: Index) -> Response<Reporters> {
         let path = ["v1", "events", &index.to_string(), "reporters"];
-        self.request_json(Method::GET, &path, &[], None).await
+        self.get_json(&path).await
     }
 
     /// Like [`list_reporters`](Client::list_reporters), as JSON.

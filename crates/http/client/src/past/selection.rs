@@ -1,4 +1,4 @@
-//! The events that a question about the history is about.
+//! Selects the events of a query of the history.
 
 use tidings_event::{Severity, Timestamp, filter_with_search};
 

@@ -8,7 +8,7 @@ use reqwest::header::CONTENT_TYPE;
 use tidings_api_types::events::Published;
 use tokio::time::Instant;
 
-use crate::backoff::{self, Backoff};
+use crate::backoff::Backoff;
 use crate::error::{ClientError, Tried};
 use crate::publishing::attempt_time::AttemptTime;
 use crate::publishing::transaction::Transaction;
@@ -28,7 +28,7 @@ impl Client {
         let config = self.config();
         let line = transaction.line_for(config.namespace.as_deref());
         let started = Instant::now();
-        let mut backoff = Backoff::new(config.retry_delay, config.retry_delay_max);
+        let mut backoff = Backoff::of(config);
         let mut tries = 0;
         let mut tried = Tried::default();
         let mut attempt_time = AttemptTime::new(config.retry_time, config.request_timeout);
@@ -50,11 +50,7 @@ impl Client {
                 attempt_time.record_timeout();
             }
             tried.record(server.address(), &error);
-            let delay = if server.mark_failed(&error) {
-                backoff::random_up_to(config.retry_delay)
-            } else {
-                wait_before_retry(&mut backoff, &error)
-            };
+            let delay = backoff.delay_after(&error, server.mark_failed(&error), config);
             let spent = started.elapsed();
             if spent + delay > config.retry_time {
                 return Err(ClientError::GaveUp {
@@ -86,14 +82,5 @@ async fn publish_at(
         .header(CONTENT_TYPE, "application/json")
         .body(body);
     let answer = tokio::time::timeout(limit, server.exchange_json(request)).await;
-    answer.unwrap_or_else(|_| {
-        let address = server.address().to_owned();
-        Err(ClientError::TimedOut { address, limit })
-    })
-}
-
-/// The next delay of the backoff, or the agent's `Retry-After` if that is longer.
-pub(crate) fn wait_before_retry(backoff: &mut Backoff, error: &ClientError) -> Duration {
-    let delay = backoff.next_delay();
-    error.retry_after().map_or(delay, |asked| asked.max(delay))
+    answer.map_err(|_| server.timed_out(limit))?
 }

@@ -30,11 +30,10 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use crate::backoff::{self, Backoff};
+use crate::backoff::Backoff;
 use crate::error::{ClientError, Tried, is_transient_code};
 use crate::lines::LineSplitter;
 use crate::publishing::attempt_time::AttemptTime;
-use crate::publishing::publish::wait_before_retry;
 use crate::publishing::transaction::Transaction;
 use crate::transport::client::{Client, ServerClient};
 
@@ -175,15 +174,12 @@ impl Client {
             bytes_max,
             namespace: self.config().namespace.clone(),
         };
-        let task = tokio::spawn(pipeline.run());
-        (
-            sender,
-            Acknowledgements {
-                answers,
-                failure,
-                task,
-            },
-        )
+        let acknowledgements = Acknowledgements {
+            answers,
+            failure,
+            task: tokio::spawn(pipeline.run()),
+        };
+        (sender, acknowledgements)
     }
 }
 
@@ -267,7 +263,7 @@ enum AnswerLine {
 impl Pipeline {
     async fn run(mut self) {
         let (config, retry_time) = (self.client.config().clone(), self.retry_time);
-        let mut backoff = Backoff::new(config.retry_delay, config.retry_delay_max);
+        let mut backoff = Backoff::of(&config);
         let mut tries = 0;
         let mut tried = Tried::default();
         let mut last_progress = Instant::now();
@@ -310,11 +306,7 @@ impl Pipeline {
             tries += 1;
             tried.record(server.address(), &error);
             self.failure.send_replace(Some(tried.to_string()));
-            let delay = if server.mark_failed(&error) {
-                backoff::random_up_to(config.retry_delay)
-            } else {
-                wait_before_retry(&mut backoff, &error)
-            };
+            let delay = backoff.delay_after(&error, server.mark_failed(&error), &config);
             let spent = last_progress.elapsed();
             let failure = if !error.is_transient() {
                 error
@@ -422,10 +414,7 @@ impl Pipeline {
                     }
                 }
                 () = tokio::time::sleep_until(answer_due), if !self.unacknowledged.is_empty() => {
-                    return Err(ClientError::TimedOut {
-                        address: server.address().to_owned(),
-                        limit: patience,
-                    });
+                    return Err(server.timed_out(patience));
                 }
             }
         }
@@ -486,8 +475,7 @@ async fn next_answer(
         return std::future::pending().await;
     };
     loop {
-        let line = answers.splitter.next_line();
-        let line = line.map_err(|long| ClientError::LineTooLong { limit: long.limit })?;
+        let line = answers.splitter.next_line()?;
         if line.is_some() {
             return Ok(line);
         }

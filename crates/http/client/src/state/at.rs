@@ -61,10 +61,8 @@ impl Client {
         query.push(("at", &at));
         let (query, time) = (&query, search_time(None).0);
         let ask = |server: ServerClient| async move {
-            match server
-                .read_past(&["v1", "state", topic, key], query, time)
-                .await
-            {
+            let path = ["v1", "state", topic, key];
+            match server.read_past(&path, query, time).await {
                 Ok((_, _, body)) => server.decode(&body).map(Some),
                 Err(error) if error.error_code() == Some(ErrorCode::NoEntry) => Ok(None),
                 Err(error) => Err(error),
@@ -147,9 +145,8 @@ impl PastStatePages {
         }
         let (query, topic) = (&query, self.topic.as_str());
         let ask = |server: ServerClient| async move {
-            let (at, headers, body) = server
-                .read_past(&["v1", "state", topic], query, time)
-                .await?;
+            let path = ["v1", "state", topic];
+            let (at, headers, body) = server.read_past(&path, query, time).await?;
             let unknown = header_text(&headers, "x-tidings-unknown");
             let page = PastStatePage {
                 entries: server.decode(&body)?,
@@ -186,25 +183,18 @@ impl ServerClient {
         let response = request.timeout(limit).send().await;
         let mut response = response.map_err(|error| self.transport_error(limit, error))?;
         let at = header_text(response.headers(), "x-tidings-at").and_then(|it| it.parse().ok());
-        let unsupported = || ClientError::Unsupported {
-            address: self.address().to_owned(),
-            feature: "reading an earlier state",
-        };
+        let unsupported = || self.unsupported("reading an earlier state");
         if !response.status().is_success() {
             let error = self.read_error(response).await;
-            let is_of_the_present = at.is_none() && error.error_code() == Some(ErrorCode::NoEntry);
-            return Err(if is_of_the_present {
-                unsupported()
-            } else {
-                error
-            });
+            // An earlier version has looked for the entry in the current state.
+            return match (at, error.error_code()) {
+                (None, Some(ErrorCode::NoEntry)) => Err(unsupported()),
+                _ => Err(error),
+            };
         }
         let at = Index(at.ok_or_else(unsupported)?);
         let headers = std::mem::take(response.headers_mut());
-        Ok((
-            at,
-            headers,
-            self.read_body(response, RESPONSE_BYTES_MAX).await?,
-        ))
+        let body = self.read_body(response, RESPONSE_BYTES_MAX).await?;
+        Ok((at, headers, body))
     }
 }

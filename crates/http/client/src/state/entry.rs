@@ -1,6 +1,6 @@
 //! Reads and changes single entries of the state.
 
-use std::future::Future;
+use std::time::Duration;
 
 use reqwest::Method;
 use reqwest::header::CONTENT_TYPE;
@@ -10,7 +10,7 @@ use tidings_api_types::state::{Changed, Entry};
 use tidings_event::Index;
 
 use crate::error::ClientError;
-use crate::transport::client::{Client, ServerClient};
+use crate::transport::client::{Client, ServerClient, final_if_executed};
 
 /// Options for changes of an entry.
 #[derive(Clone, Debug, Default)]
@@ -34,13 +34,8 @@ impl Client {
         key: &str,
         namespace: Option<&str>,
     ) -> Result<Option<Entry>, ClientError> {
-        let query = self.namespace_query(namespace);
-        let query = &query;
-        let ask = |server: ServerClient| async move {
-            let url = server.url(&["v1", "state", topic, key], query);
-            server.exchange_json(server.request(Method::GET, url)).await
-        };
-        absent_is_none(self.try_servers(ask).await)
+        let (path, query) = (["v1", "state", topic, key], self.namespace_query(namespace));
+        absent_is_none(self.read(&path, &query, Duration::ZERO).await)
     }
 
     /// Sets an entry to a JSON object. Returns the index of the change.
@@ -57,16 +52,7 @@ impl Client {
         payload: &RawValue,
         options: &PutOptions,
     ) -> Result<Index, ClientError> {
-        let expected = options.compare_and_set.map(|index| index.to_string());
-        let query = &self.change_query(options, expected.as_deref());
-        let ask = |server: ServerClient| async move {
-            let request = server
-                .request(Method::PUT, server.url(&["v1", "state", topic, key], query))
-                .header(CONTENT_TYPE, "application/json")
-                .body(payload.get().to_owned());
-            server.exchange_json::<Changed>(request).await
-        };
-        Ok(self.try_servers_until_executed(ask).await?.index)
+        self.change_entry(topic, key, Some(payload), options).await
     }
 
     /// Deletes an entry. Returns the index of the change, or `None` if the entry did not exist.
@@ -79,50 +65,34 @@ impl Client {
         key: &str,
         options: &PutOptions,
     ) -> Result<Option<Index>, ClientError> {
+        absent_is_none(self.change_entry(topic, key, None, options).await)
+    }
+
+    /// Sets an entry, or deletes it if there is no `payload`. Returns the index of the change.
+    async fn change_entry(
+        &self,
+        topic: &str,
+        key: &str,
+        payload: Option<&RawValue>,
+        options: &PutOptions,
+    ) -> Result<Index, ClientError> {
         let expected = options.compare_and_set.map(|index| index.to_string());
-        let query = &self.change_query(options, expected.as_deref());
+        let mut query = self.namespace_query(options.namespace.as_deref());
+        query.extend(expected.as_deref().map(|index| ("cas", index)));
+        query.extend(options.event_type.as_deref().map(|name| ("type", name)));
+        let query = &query;
         let ask = |server: ServerClient| async move {
             let url = server.url(&["v1", "state", topic, key], query);
-            server
-                .exchange_json::<Changed>(server.request(Method::DELETE, url))
-                .await
+            let request = match payload {
+                Some(payload) => server
+                    .request(Method::PUT, url)
+                    .header(CONTENT_TYPE, "application/json")
+                    .body(payload.get().to_owned()),
+                None => server.request(Method::DELETE, url),
+            };
+            final_if_executed(server.exchange_json::<Changed>(request).await)
         };
-        let answer = absent_is_none(self.try_servers_until_executed(ask).await)?;
-        Ok(answer.map(|changed| changed.index))
-    }
-
-    /// As [`try_servers`](Self::try_servers), for requests that must not be executed twice: tries another server
-    /// only if the previous one certainly did not execute the request.
-    async fn try_servers_until_executed<T, A>(
-        &self,
-        ask: impl Fn(ServerClient) -> A,
-    ) -> Result<T, ClientError>
-    where
-        A: Future<Output = Result<T, ClientError>>,
-    {
-        let answer = self.try_servers(|server| {
-            let asked = ask(server);
-            async move {
-                match asked.await {
-                    Err(error) if error.is_transient() && !error.is_not_executed() => {
-                        Ok(Err(error))
-                    }
-                    answer => answer.map(Ok),
-                }
-            }
-        });
-        answer.await?
-    }
-
-    fn change_query<'a>(
-        &'a self,
-        options: &'a PutOptions,
-        expected_index: Option<&'a str>,
-    ) -> Vec<(&'static str, &'a str)> {
-        let mut query = self.namespace_query(options.namespace.as_deref());
-        query.extend(expected_index.map(|index| ("cas", index)));
-        query.extend(options.event_type.as_deref().map(|name| ("type", name)));
-        query
+        Ok(self.try_servers(ask).await??.index)
     }
 
     pub(crate) fn namespace_query<'a>(
@@ -130,10 +100,7 @@ impl Client {
         namespace: Option<&'a str>,
     ) -> Vec<(&'static str, &'a str)> {
         let namespace = namespace.or(self.config().namespace.as_deref());
-        namespace
-            .map(|name| ("namespace", name))
-            .into_iter()
-            .collect()
+        Vec::from_iter(namespace.map(|name| ("namespace", name)))
     }
 }
 

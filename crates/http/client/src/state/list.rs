@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use reqwest::Method;
 use reqwest::header::HeaderMap;
 use tidings_api_types::state::{Entry, StateTopic, StateTopics};
 use tidings_event::Index;
 
 use crate::error::ClientError;
-use crate::transport::client::{Client, ServerClient};
+use crate::transport::client::Client;
 
 /// Blocking queries may take up to a sixteenth longer than requested (Nomad: `rpc.go`, `JitterFraction`).
 const WAIT_JITTER_FRACTION: u32 = 16;
@@ -63,15 +62,9 @@ impl Client {
         &self,
         namespace: Option<&str>,
     ) -> Result<Vec<StateTopic>, ClientError> {
-        let query = &self.namespace_query(namespace);
-        let ask = |server: ServerClient| async move {
-            let url = server.url(&["v1", "state"], query);
-            let topics: StateTopics = server
-                .exchange_json(server.request(Method::GET, url))
-                .await?;
-            Ok(topics.topics)
-        };
-        self.try_servers(ask).await
+        let query = self.namespace_query(namespace);
+        let topics: StateTopics = self.read(&["v1", "state"], &query, Duration::ZERO).await?;
+        Ok(topics.topics)
     }
 
     /// Lists the entries of a topic. Sends nothing before the first [`StatePages::next`].
@@ -111,15 +104,8 @@ impl Client {
         let extra = blocking.map_or(Duration::ZERO, |blocking| {
             blocking.wait + blocking.wait / WAIT_JITTER_FRACTION
         });
-        let query = &query;
-        let ask = |server: ServerClient| async move {
-            let url = server.url(&["v1", "state", topic], query);
-            let (headers, body) = server
-                .exchange(server.request(Method::GET, url), extra)
-                .await?;
-            Ok((headers, server.decode(&body)?))
-        };
-        let (headers, entries) = self.try_servers(ask).await?;
+        let path = ["v1", "state", topic];
+        let (headers, entries) = self.read_with_headers(&path, &query, extra).await?;
         Ok(StatePage {
             entries,
             index: header_text(&headers, "x-nomad-index")
@@ -141,16 +127,9 @@ impl StatePages {
             Some(Some(token)) => Some(token.as_str()),
             Some(None) => return None,
         };
-        let page = self
-            .client
-            .state_page(&self.topic, &self.request, token, None);
-        match page.await {
-            Ok(page) => {
-                self.next = Some(page.next_token.clone());
-                Some(Ok(page))
-            }
-            Err(error) => Some(Err(error)),
-        }
+        let (topic, request) = (&self.topic, &self.request);
+        let page = self.client.state_page(topic, request, token, None).await;
+        Some(page.inspect(|page| self.next = Some(page.next_token.clone())))
     }
 }
 

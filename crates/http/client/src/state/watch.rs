@@ -8,7 +8,6 @@ use tokio::time::Instant;
 
 use crate::backoff::Backoff;
 use crate::error::ClientError;
-use crate::publishing::publish::wait_before_retry;
 use crate::state::list::{Blocking, ListRequest};
 use crate::transport::client::Client;
 
@@ -39,9 +38,8 @@ pub struct StateWatch {
 impl Client {
     /// Watches the entries of a topic.
     pub fn state_watch(&self, topic: &str, request: ListRequest) -> StateWatch {
-        let config = self.config();
         StateWatch {
-            backoff: Backoff::new(config.retry_delay, config.retry_delay_max),
+            backoff: Backoff::of(self.config()),
             client: self.clone(),
             topic: topic.to_owned(),
             request,
@@ -69,7 +67,9 @@ impl StateWatch {
                 }
                 Ok(None) => self.backoff.reset(),
                 Err(error) if error.is_transient() => {
-                    let delay = wait_before_retry(&mut self.backoff, &error);
+                    let delay = self
+                        .backoff
+                        .delay_after(&error, false, self.client.config());
                     tracing::debug!(?delay, %error, topic = self.topic, "retrying to watch a topic");
                     self.retry_at = Some(Instant::now() + delay);
                 }
@@ -84,20 +84,15 @@ impl StateWatch {
             index: self.seen,
             wait: WAIT,
         });
-        let first = self
-            .client
-            .state_page(&self.topic, &self.request, None, blocking)
-            .await?;
+        let (client, topic, request) = (&self.client, &self.topic, &self.request);
+        let first = client.state_page(topic, request, None, blocking).await?;
         if blocking.is_some() && first.index == self.seen {
             return Ok(None);
         }
         let mut entries = first.entries;
         let mut token = first.next_token;
         while let Some(next) = token {
-            let page = self
-                .client
-                .state_page(&self.topic, &self.request, Some(&next), None)
-                .await?;
+            let page = client.state_page(topic, request, Some(&next), None).await?;
             entries.extend(page.entries);
             token = page.next_token;
         }

@@ -72,21 +72,13 @@ impl Line {
             return Ok(Self::Frame(FrameLine { index, line }));
         }
         let head: Head<'_> = serde_json::from_slice(&line)?;
-        Ok(match head {
-            Head { index: None, .. } => Self::Heartbeat,
-            Head {
-                index: Some(index),
-                marker: Some(marker),
-                ..
-            } if marker == MARKER_SNAPSHOT_END => Self::SnapshotEnd(index),
-            Head {
-                index: Some(index),
-                events,
-                ..
-            } if events.as_ref().is_none_or(Vec::is_empty) => Self::Progress(index),
-            Head {
-                index: Some(index), ..
-            } => Self::Frame(FrameLine { index, line }),
+        Ok(match head.index {
+            None => Self::Heartbeat,
+            Some(index) if head.marker.as_deref() == Some(MARKER_SNAPSHOT_END) => {
+                Self::SnapshotEnd(index)
+            }
+            Some(index) if head.events.as_ref().is_none_or(Vec::is_empty) => Self::Progress(index),
+            Some(index) => Self::Frame(FrameLine { index, line }),
         })
     }
 }

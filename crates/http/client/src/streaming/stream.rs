@@ -42,7 +42,6 @@ use tokio::time::Instant;
 use crate::backoff::{self, Backoff};
 use crate::error::ClientError;
 use crate::lines::LineSplitter;
-use crate::publishing::publish::wait_before_retry;
 use crate::streaming::frame_line::{FrameLine, Line};
 use crate::streaming::stream_request::{From, StreamRequest};
 use crate::transport::client::{Client, ServerClient};
@@ -168,7 +167,7 @@ impl Client {
     pub fn stream(&self, request: StreamRequest) -> EventStream {
         let config = self.config();
         EventStream {
-            backoff: Backoff::new(config.retry_delay, config.retry_delay_max),
+            backoff: Backoff::of(config),
             client: self.clone(),
             position: match request.from {
                 From::Snapshot => Position::Snapshot { has_entries: false },
@@ -249,37 +248,24 @@ impl EventStream {
             if let Some(event) = self.pending.pop_front() {
                 return Some(Ok(event));
             }
-            match &mut self.connection {
+            let event = match &mut self.connection {
                 Connection::Ended => return None,
                 Connection::Waiting { until } => {
                     tokio::time::sleep_until(*until).await;
                     self.connection = Connection::Connecting;
+                    None
                 }
                 Connection::Connecting => match self.connect().await {
-                    Ok(stream) => {
-                        if let Some(event) = self.handle_opened(stream) {
-                            return Some(event);
-                        }
-                    }
-                    Err(error) => {
-                        if let Some(event) = self.handle_failure(error) {
-                            return Some(event);
-                        }
-                    }
+                    Ok(stream) => self.handle_opened(stream),
+                    Err(error) => self.handle_failure(error),
                 },
-                Connection::Open(stream) => match stream.next_line().await {
-                    Ok(line) => {
-                        let opened = stream.opened;
-                        if let Some(event) = self.handle_line(line, opened) {
-                            return Some(Ok(event));
-                        }
-                    }
-                    Err(error) => {
-                        if let Some(event) = self.handle_failure(error) {
-                            return Some(event);
-                        }
-                    }
+                Connection::Open(stream) => match (stream.opened, stream.next_line().await) {
+                    (opened, Ok(line)) => self.handle_line(line, opened).map(Ok),
+                    (_, Err(error)) => self.handle_failure(error),
                 },
+            };
+            if event.is_some() {
+                return event;
             }
         }
     }
@@ -359,10 +345,7 @@ impl EventStream {
             .extend_pairs(self.has_summaries.then_some(("summary", "true")));
         let response = server.open(server.request(Method::GET, url)).await?;
         if has_severity && !response.headers().contains_key(SEVERITY_HEADER) {
-            return Err(ClientError::Unsupported {
-                address: server.address().to_owned(),
-                feature: "selecting events by severity",
-            });
+            return Err(server.unsupported("selecting events by severity"));
         }
         let (now, config) = (Instant::now(), server.config());
         Ok(OpenStream {
@@ -454,11 +437,8 @@ impl EventStream {
         // Another server may already have the requested index.
         let is_behind = error.error_code() == Some(ErrorCode::IndexAhead);
         let is_other_available = (is_behind || error.is_server_failure()) && self.server.back_off();
-        let delay = if is_other_available {
-            backoff::random_up_to(self.client.config().retry_delay)
-        } else {
-            wait_before_retry(&mut self.backoff, &error)
-        };
+        let config = self.client.config();
+        let delay = self.backoff.delay_after(&error, is_other_available, config);
         self.wait(error, delay)
     }
 
@@ -508,17 +488,14 @@ impl EventStream {
             }
             (Line::SnapshotEnd(_), _) => None,
             (Line::Progress(index), _) => {
-                let event = self
-                    .advance_cursor(index, index.next())
-                    .then_some(StreamEvent::Progress(index));
+                let is_new = self.advance_cursor(index, index.next());
+                let event = is_new.then_some(StreamEvent::Progress(index));
                 self.report_gap_first(index.next(), event)
             }
             (Line::Frame(frame), _) => {
                 let index = frame.index();
-                let event = self
-                    .advance_cursor(index, index)
-                    .then_some(StreamEvent::Frame(frame));
-                self.report_gap_first(index, event)
+                let is_new = self.advance_cursor(index, index);
+                self.report_gap_first(index, is_new.then_some(StreamEvent::Frame(frame)))
             }
         }
     }
@@ -575,9 +552,7 @@ impl OpenStream {
     async fn next_line(&mut self) -> Result<Line, ClientError> {
         let limit = self.server.config().silence_max();
         loop {
-            let line = self.splitter.next_line();
-            let line = line.map_err(|long| ClientError::LineTooLong { limit: long.limit })?;
-            if let Some(line) = line {
+            if let Some(line) = self.splitter.next_line()? {
                 if let Some(error) = error_in(&line) {
                     return Err(error);
                 }

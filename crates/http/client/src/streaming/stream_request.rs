@@ -99,16 +99,8 @@ impl StreamRequest {
             ("heartbeat", &heartbeat),
         ];
         query.extend(self.topics.iter().map(|topic| ("topic", topic.as_str())));
-        let namespace = self
-            .namespace
-            .as_ref()
-            .or(server.config().namespace.as_ref());
-        query.extend(namespace.map(|namespace| ("namespace", namespace.as_str())));
-        query.extend(
-            self.filter
-                .as_ref()
-                .map(|filter| ("filter", filter.as_str())),
-        );
+        query.extend(server.client().namespace_query(self.namespace.as_deref()));
+        query.extend(self.filter.as_deref().map(|filter| ("filter", filter)));
         match from {
             From::Backlog => {}
             From::Beginning => query.push(("from", "beginning")),

@@ -254,12 +254,7 @@ impl ServerClient {
 
     /// Builds the URL of a path below the server's address. Escapes each segment.
     pub(crate) fn url(&self, segments: &[&str], query: &[(&str, &str)]) -> Url {
-        let mut path = self
-            .server_address
-            .url
-            .path()
-            .trim_end_matches('/')
-            .to_owned();
+        let mut path = self.base_url().path().trim_end_matches('/').to_owned();
         for segment in segments {
             path.push('/');
             path.extend(utf8_percent_encode(segment, PATH_SEGMENT));
@@ -316,6 +311,18 @@ impl ServerClient {
         self.decode(&body)
     }
 
+    /// Sends a GET request with a JSON response, within the request timeout plus `extra`.
+    pub(crate) async fn read<T: DeserializeOwned>(
+        &self,
+        path: &[&str],
+        query: &[(&str, &str)],
+        extra: Duration,
+    ) -> Result<(HeaderMap, T), ClientError> {
+        let request = self.request(Method::GET, self.url(path, query));
+        let (headers, body) = self.exchange(request, extra).await?;
+        Ok((headers, self.decode(&body)?))
+    }
+
     pub(crate) fn decode<T: DeserializeOwned>(&self, body: &[u8]) -> Result<T, ClientError> {
         serde_json::from_slice(body).map_err(|source| ClientError::Answer {
             address: self.address().to_owned(),
@@ -337,12 +344,19 @@ impl ServerClient {
         let limit = self.client.inner.config.request_timeout + extra;
         let sent = tokio::time::timeout(limit, request.send()).await;
         let response = sent
-            .map_err(|_| ClientError::TimedOut {
-                address: self.address().to_owned(),
-                limit,
-            })?
+            .map_err(|_| self.timed_out(limit))?
             .map_err(|error| self.transport_error(limit, error))?;
         self.accept(response).await
+    }
+
+    pub(crate) fn timed_out(&self, limit: Duration) -> ClientError {
+        let address = self.address().to_owned();
+        ClientError::TimedOut { address, limit }
+    }
+
+    pub(crate) fn unsupported(&self, feature: &'static str) -> ClientError {
+        let address = self.address().to_owned();
+        ClientError::Unsupported { address, feature }
     }
 
     pub(crate) fn transport_error(&self, limit: Duration, error: reqwest::Error) -> ClientError {
@@ -364,11 +378,8 @@ impl ServerClient {
         let retry_after = retry_after(response.headers(), SystemTime::now());
         // The body only provides code and message, so a failure to read it is not an error.
         let limit = self.client.inner.config.request_timeout;
-        let body = tokio::time::timeout(limit, self.read_body(response, ERROR_BYTES_MAX))
-            .await
-            .ok()
-            .and_then(Result::ok)
-            .unwrap_or_default();
+        let body = tokio::time::timeout(limit, self.read_body(response, ERROR_BYTES_MAX)).await;
+        let body = body.ok().and_then(Result::ok).unwrap_or_default();
         let (code, message) = match serde_json::from_slice::<ErrorBody>(&body) {
             Ok(ErrorBody { error }) => (error.code.to_string(), error.message),
             Err(_) => (
@@ -390,9 +401,8 @@ impl ServerClient {
         limit: usize,
     ) -> Result<Bytes, ClientError> {
         let mut body = BytesMut::new();
-        while let Some(chunk) = response.chunk().await.map_err(|error| {
-            self.transport_error(self.client.inner.config.request_timeout, error)
-        })? {
+        let broken = |error| self.transport_error(self.config().request_timeout, error);
+        while let Some(chunk) = response.chunk().await.map_err(broken)? {
             if body.len() + chunk.len() > limit {
                 return Err(ClientError::AnswerTooLarge { limit });
             }
@@ -405,21 +415,29 @@ impl ServerClient {
 /// Extracts the message of a plain-text error response, as one line.
 fn plain_sentence(body: &[u8], status: reqwest::StatusCode) -> String {
     let text = String::from_utf8_lossy(body);
-    let line: String = text
-        .lines()
-        .next()
-        .unwrap_or_default()
+    let line = text.lines().next().unwrap_or_default();
+    let line: String = line
         .chars()
-        .filter(|character| !character.is_control())
+        .filter(|it| !it.is_control())
         .take(500)
         .collect();
-    if line.is_empty() {
-        status
+    match line.is_empty() {
+        true => status
             .canonical_reason()
             .unwrap_or("no reason given")
-            .to_owned()
-    } else {
-        line
+            .into(),
+        false => line,
+    }
+}
+
+/// For a request that must not be executed twice: turns a failure after which the server may have executed it into an
+/// answer, so that [`Client::try_servers`] sends it to no other server.
+pub(crate) fn final_if_executed<T>(
+    answer: Result<T, ClientError>,
+) -> Result<Result<T, ClientError>, ClientError> {
+    match answer {
+        Err(error) if error.is_transient() && !error.is_not_executed() => Ok(Err(error)),
+        answer => answer.map(Ok),
     }
 }
 

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use reqwest::Method;
-use reqwest::header::CONTENT_TYPE;
+use reqwest::header::{CONTENT_TYPE, HeaderMap};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::error::ClientError;
 use crate::transport::client::{Client, ServerClient};
@@ -14,6 +15,60 @@ use crate::transport::client::{Client, ServerClient};
 const WAITING_EXTRA: Duration = Duration::from_secs(30);
 
 impl Client {
+    /// Sends a GET request, on which the server may work for `extra` longer than the request timeout.
+    pub(crate) async fn read<T: DeserializeOwned>(
+        &self,
+        path: &[&str],
+        query: &[(&str, &str)],
+        extra: Duration,
+    ) -> Result<T, ClientError> {
+        Ok(self.read_with_headers(path, query, extra).await?.1)
+    }
+
+    /// Like [`read`](Self::read), and also returns the headers of the response.
+    pub(crate) async fn read_with_headers<T: DeserializeOwned>(
+        &self,
+        path: &[&str],
+        query: &[(&str, &str)],
+        extra: Duration,
+    ) -> Result<(HeaderMap, T), ClientError> {
+        let ask = |server: ServerClient| async move { server.read(path, query, extra).await };
+        self.try_servers(ask).await
+    }
+
+    pub(crate) async fn get_json<T: DeserializeOwned>(
+        &self,
+        path: &[&str],
+    ) -> Result<T, ClientError> {
+        self.request_json(Method::GET, path, &[], None).await
+    }
+
+    pub(crate) async fn delete_json<T: DeserializeOwned>(
+        &self,
+        path: &[&str],
+    ) -> Result<T, ClientError> {
+        self.request_json(Method::DELETE, path, &[], None).await
+    }
+
+    pub(crate) async fn put_json<T: DeserializeOwned>(
+        &self,
+        path: &[&str],
+        body: &impl Serialize,
+    ) -> Result<T, ClientError> {
+        let body = json!(body);
+        self.request_json(Method::PUT, path, &[], Some(&body)).await
+    }
+
+    pub(crate) async fn post_json<T: DeserializeOwned>(
+        &self,
+        path: &[&str],
+        body: &impl Serialize,
+    ) -> Result<T, ClientError> {
+        let body = json!(body);
+        self.request_json(Method::POST, path, &[], Some(&body))
+            .await
+    }
+
     /// Sends a request that is safe to repeat.
     pub(crate) async fn request_json<T: DeserializeOwned>(
         &self,

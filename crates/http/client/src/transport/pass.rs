@@ -9,7 +9,7 @@ use reqwest::{Body, Method, Response, StatusCode};
 use tokio::time::{sleep, timeout};
 
 use crate::error::{ClientError, TransportCause};
-use crate::transport::client::{Client, RESPONSE_BYTES_MAX, ServerClient};
+use crate::transport::client::{Client, RESPONSE_BYTES_MAX, ServerClient, final_if_executed};
 
 /// How long a server that answers health checks may at least take for a request about the past. Such a request can read
 /// hundreds of megabytes, or wait for others that do. Another server would have to do the same work again.
@@ -67,11 +67,10 @@ impl Client {
     pub async fn pass(&self, request: &PassedRequest) -> Result<PassedAnswer, ClientError> {
         let is_read = request.method == Method::GET || request.method == Method::HEAD;
         let answer = self.try_each_server(|server| async move {
-            match forward_to(&server, request).await {
-                Err(error) if !is_read && error.is_transient() && !error.is_not_executed() => {
-                    Ok(Err(error))
-                }
-                answer => answer.map(Ok),
+            let answer = forward_to(&server, request).await;
+            match is_read {
+                true => answer.map(Ok),
+                false => final_if_executed(answer),
             }
         });
         answer.await?
@@ -97,19 +96,14 @@ impl Client {
             .body(Body::wrap_stream(body))
             .send();
         // No timeout: the response may begin long after the body.
-        let answer = sent
-            .await
-            .map_err(|error| server.transport_error(server.config().request_timeout, error));
-        match answer {
-            Ok(response) => Ok(PassedAnswer {
-                response,
-                address: server.address().to_owned(),
-            }),
-            Err(error) => {
-                server.mark_failed(&error);
-                Err(error)
-            }
-        }
+        let limit = server.config().request_timeout;
+        let response = sent.await.map_err(|error| {
+            let error = server.transport_error(limit, error);
+            server.mark_failed(&error);
+            error
+        })?;
+        let address = server.address().to_owned();
+        Ok(PassedAnswer { response, address })
     }
 }
 
@@ -138,10 +132,7 @@ async fn forward_to(
     };
     let response = tokio::select! {
         response = sent => response.map_err(|error| server.transport_error(limit, error))?,
-        limit = give_up => {
-            let address = server.address().to_owned();
-            return Err(ClientError::TimedOut { address, limit });
-        }
+        limit = give_up => return Err(server.timed_out(limit)),
     };
     let address = server.address().to_owned();
     if matches!(response.status().as_u16(), 502..=504) {
