@@ -24,7 +24,7 @@ mod sinks;
 mod terminal;
 
 use std::ffi::OsString;
-use std::process::ExitCode;
+use std::process::{ExitCode, Termination};
 
 use crate::access::{app, issuer, policy, tls, token};
 use crate::agents::{agent, archive, config_check, rebuild, server, snapshot, status, verify};
@@ -47,27 +47,22 @@ fn main() -> ExitCode {
 
 fn run_arguments() -> ExitCode {
     let args: Vec<OsString> = std::env::args_os().collect();
-    if args.first().is_some_and(|program| serf::is_serf(program)) {
+    let program = args.first().cloned().unwrap_or_default();
+    if serf::is_serf(&program) {
         return serf::run_as_serf(args[1..].to_vec());
     }
-    if args
-        .first()
-        .is_some_and(|program| gluster::is_eventsapi(program))
-    {
+    if gluster::is_eventsapi(&program) {
         return gluster::run_as_eventsapi(args);
     }
     let cli = Cli::from_words(serf::with_two_dashes(args));
-    match run(cli) {
-        Ok(code) => code,
-        Err(error) => failure::report(&error),
-    }
+    run(cli).unwrap_or_else(|error| failure::report(&error))
 }
 
 fn run(cli: Cli) -> anyhow::Result<ExitCode> {
     let connection = cli.connection;
     match cli.verb {
         Verb::Agent(args) => agent::run(args),
-        Verb::Config(ConfigVerb::Check(args)) => config_check::run(args),
+        Verb::Config(ConfigVerb::Check(args)) => config_check::run(args).map(Termination::report),
         Verb::Emit(args) => block_on(emit::run(args)),
         Verb::Publish(args) => block_on(publish::run(args, connection.client()?)),
         Verb::History(args) => block_on(history::run(args, connection.client()?)),
@@ -97,7 +92,7 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
             block_on(verify::history::run(args, || connection.client()))
         }
         Verb::Verify(args) => verify::directory::run(&args),
-        Verb::Rebuild(args) => rebuild::run(&args),
+        Verb::Rebuild(args) => rebuild::run(&args).map(Termination::report),
         Verb::Pool(mut verb) => {
             verb.read_inputs()?;
             block_on(async {
@@ -111,9 +106,9 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         Verb::Logs(verb) => block_on(logs::run(verb)),
         Verb::Catalog(args) => block_on(catalog::run(args, connection.client()?)),
         Verb::Reporters(args) => block_on(reporters::run(args, connection.client()?)),
-        Verb::Tls(verb) => tls::run(verb),
-        Verb::Completions(args) => completions::run(&args, cli::command()),
-        Verb::Man(args) => man::run(&args, cli::command()),
-        Verb::Version(output) => version::run(output),
+        Verb::Tls(verb) => tls::run(verb).map(Termination::report),
+        Verb::Completions(args) => completions::run(&args, cli::command()).map(Termination::report),
+        Verb::Man(args) => man::run(&args, cli::command()).map(Termination::report),
+        Verb::Version(output) => version::run(output).map(Termination::report),
     }
 }

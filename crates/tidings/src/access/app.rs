@@ -1,7 +1,6 @@
 //! `tidings app`: manages applications, which are programs with their own credentials.
 
 use std::fmt;
-use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
 use base64::Engine as _;
@@ -13,7 +12,7 @@ use tidings_client::Client;
 use crate::random_key::random_key;
 use crate::terminal::output::{self, OutputArgs};
 use crate::terminal::printable::printable;
-use crate::terminal::table::{printable_row, table};
+use crate::terminal::table::Table;
 
 /// Verbs for applications.
 #[derive(Debug, Subcommand)]
@@ -49,7 +48,7 @@ once."
         visible_alias = "ls",
         after_help = "Examples:\n  tidings app list\n  tidings app list --output json"
     )]
-    List(ListArgs),
+    List(OutputArgs),
 }
 
 #[derive(Args)]
@@ -98,21 +97,13 @@ pub struct NameArgs {
     output: OutputArgs,
 }
 
-#[derive(Args, Debug)]
-pub struct ListArgs {
-    #[command(flatten)]
-    output: OutputArgs,
-}
-
-pub async fn run(verb: AppVerb, client: Client) -> anyhow::Result<ExitCode> {
+pub async fn run(verb: AppVerb, client: Client) -> anyhow::Result<()> {
     match verb {
-        AppVerb::Add(args) => add(args, &client).await?,
+        AppVerb::Add(args) => add(args, &client).await,
         AppVerb::Del(NameArgs { id, output }) => {
             let removed = client.delete_application(&id).await;
             let removed = removed.with_context(|| format!("cannot remove application {id}"))?;
-            output::print_response(&removed, output, |_, _| {
-                format!("removed application {}\n", printable(&id))
-            })?;
+            output.print_line(&removed, &format!("removed application {id}"))
         }
         AppVerb::Get(NameArgs { id, output }) => {
             let list = client.list_applications().await;
@@ -122,17 +113,14 @@ pub async fn run(verb: AppVerb, client: Client) -> anyhow::Result<ExitCode> {
             };
             // The JSON of the agent, so that it has the fields of later versions.
             let json = &list.json()["Applications"][place];
-            output::print_response(json, output, |_, _| {
-                render(&list.applications[place..=place])
-            })?;
+            output.print(json, |_| render(&list.applications[place..=place]))
         }
-        AppVerb::List(ListArgs { output }) => {
+        AppVerb::List(output) => {
             let list = client.list_applications().await;
             let list = list.context("cannot list the applications")?;
-            output::print_response(&list, output, |list, _| render(&list.applications))?;
+            output.print(&list, |_| render(&list.applications))
         }
     }
-    Ok(ExitCode::SUCCESS)
 }
 
 async fn add(args: AddArgs, client: &Client) -> anyhow::Result<()> {
@@ -159,17 +147,16 @@ async fn add(args: AddArgs, client: &Client) -> anyhow::Result<()> {
     let application =
         application.with_context(|| format!("cannot add or change application {id}"))?;
     let mut json = application.json().clone();
-    output::print_warning(&json);
+    output::print_warning(application.warning.as_deref());
     if let Some(secret) = &generated {
         json["Secret"] = secret.as_str().into();
     }
-    output::print_response(&json, args.output, |_, _| {
+    args.output.print(&json, |_| {
         let permissions = match application.policies.join(", ") {
-            policies if policies.is_empty() => {
-                format!("has the role {}", printable(&role(&application)))
-            }
-            policies => format!("has the permissions of {}", printable(&policies)),
+            policies if policies.is_empty() => format!("has the role {}", role(&application)),
+            policies => format!("has the permissions of {policies}"),
         };
+        let permissions = printable(&permissions);
         let secret = generated.map(|secret| format!("Secret: {secret}\n"));
         let secret = secret.unwrap_or_default();
         format!("application {} {permissions}\n{secret}", printable(id))
@@ -198,17 +185,12 @@ fn role(application: &ApplicationInfo) -> String {
 }
 
 fn render(applications: &[ApplicationInfo]) -> String {
-    let row = |application: &ApplicationInfo| {
-        let policies = application.policies.join(", ");
-        let role = match policies.is_empty() {
-            true => role(application),
+    Table::of(applications)
+        .column("ID", |it| &it.id)
+        .column("ROLE", |it| match it.policies.join(", ").is_empty() {
+            true => role(it),
             false => String::new(),
-        };
-        printable_row([&application.id, &role, &policies])
-    };
-    let rows: Vec<_> = applications.iter().map(row).collect();
-    match rows.is_empty() {
-        true => "There are no applications. Add one with: tidings app add NAME\n".to_owned(),
-        false => table(&["ID", "ROLE", "POLICIES"], &rows),
-    }
+        })
+        .column("POLICIES", |it| it.policies.join(", "))
+        .render_or("There are no applications. Add one with: tidings app add NAME")
 }

@@ -1,16 +1,14 @@
 //! `tidings issuer`: systems whose JSON Web Tokens give access.
 
-use std::process::ExitCode;
-
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 use tidings_api_types::access::issuers::{IssuerInfo, IssuerList};
-use tidings_client::Client;
+use tidings_client::{Client, Received};
 
 use crate::options::description_file::read_description;
 use crate::terminal::output::{self, OutputArgs};
-use crate::terminal::printable::printable;
-use crate::terminal::table::{printable_row, table};
+use crate::terminal::printable::printable_lines;
+use crate::terminal::table::Table;
 
 /// Verbs for issuers of tokens.
 #[derive(Debug, Subcommand)]
@@ -66,15 +64,15 @@ pub struct NameArgs {
     output: OutputArgs,
 }
 
-pub async fn run(verb: IssuerVerb, client: Client) -> anyhow::Result<ExitCode> {
+pub async fn run(verb: IssuerVerb, client: Client) -> anyhow::Result<()> {
     match verb {
         IssuerVerb::Put(PutArgs { name, file, output }) => {
+            // As plain JSON, because the server may know further fields.
             let stored = client.put_issuer(&name, &read_description(&file)?).await;
             let stored = stored.with_context(|| format!("cannot store the issuer {name}"))?;
-            output::print_warning(&stored);
-            output::print_response(&stored, output, |_, _| {
-                format!("stored the issuer {}\n", printable(&name))
-            })?;
+            let stored: Received<IssuerInfo> = serde_json::from_value(stored)?;
+            output::print_warning(stored.warning.as_deref());
+            output.print_line(&stored, &format!("stored the issuer {name}"))
         }
         IssuerVerb::Get(NameArgs { name, output }) => {
             let issuers = client.list_issuers().await;
@@ -85,38 +83,25 @@ pub async fn run(verb: IssuerVerb, client: Client) -> anyhow::Result<ExitCode> {
             // The JSON of the agent, so that it has the fields of later versions.
             let issuer = &issuers.json()["Issuers"][place];
             // Indented for people: the grants are nested.
-            output::print_response(issuer, output, |issuer, _| {
-                let lines = format!("{issuer:#}");
-                let lines = lines.lines().map(|line| printable(line) + "\n");
-                lines.collect()
-            })?;
+            output.print(issuer, |_| printable_lines(&format!("{issuer:#}"), ""))
         }
         IssuerVerb::List(output) => {
-            let issuers = client
-                .list_issuers()
-                .await
-                .context("cannot list the issuers")?;
-            output::print_response(&issuers, output, |issuers, _| render(issuers))?;
+            let issuers = client.list_issuers().await;
+            let issuers = issuers.context("cannot list the issuers")?;
+            output.print(&issuers, |_| render(&issuers))
         }
         IssuerVerb::Delete(NameArgs { name, output }) => {
             let deleted = client.remove_issuer(&name).await;
             let deleted = deleted.with_context(|| format!("cannot delete the issuer {name}"))?;
-            output::print_response(&deleted, output, |_, _| {
-                format!("deleted the issuer {}\n", printable(&name))
-            })?;
+            output.print_line(&deleted, &format!("deleted the issuer {name}"))
         }
     }
-    Ok(ExitCode::SUCCESS)
 }
 
 fn render(list: &IssuerList) -> String {
-    let row = |issuer: &IssuerInfo| {
-        let keys = issuer.jwks_url.as_deref().unwrap_or("(stored)");
-        printable_row([&issuer.name, &issuer.audience, keys])
-    };
-    let rows: Vec<_> = list.issuers.iter().map(row).collect();
-    match rows.is_empty() {
-        true => "There are no issuers. Add one with: tidings issuer put NAME FILE\n".to_owned(),
-        false => table(&["NAME", "AUDIENCE", "KEYS"], &rows),
-    }
+    Table::of(&list.issuers)
+        .column("NAME", |it| &it.name)
+        .column("AUDIENCE", |it| &it.audience)
+        .column("KEYS", |it| it.jwks_url.as_deref().unwrap_or("(stored)"))
+        .render_or("There are no issuers. Add one with: tidings issuer put NAME FILE")
 }

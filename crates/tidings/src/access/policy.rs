@@ -1,7 +1,5 @@
 //! `tidings policy`: named sets of permissions.
 
-use std::process::ExitCode;
-
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
@@ -11,7 +9,7 @@ use tidings_client::{Client, Received};
 use crate::options::description_file::read_description;
 use crate::terminal::output::{self, OutputArgs};
 use crate::terminal::printable::printable;
-use crate::terminal::table::{printable_row, table};
+use crate::terminal::table::{Table, non_empty};
 
 /// Verbs for policies.
 #[derive(Debug, Subcommand)]
@@ -83,7 +81,7 @@ pub struct NameArgs {
     output: OutputArgs,
 }
 
-pub async fn run(verb: PolicyVerb, client: Client) -> anyhow::Result<ExitCode> {
+pub async fn run(verb: PolicyVerb, client: Client) -> anyhow::Result<()> {
     match verb {
         PolicyVerb::Put(args) => {
             let policy = match &args.file {
@@ -94,31 +92,27 @@ pub async fn run(verb: PolicyVerb, client: Client) -> anyhow::Result<ExitCode> {
             // As plain JSON, because the server may know further permissions and rights.
             let stored = client.put_policy(name, &policy).await;
             let stored = stored.with_context(|| format!("cannot store the policy {name}"))?;
-            output::print_warning(&stored);
             let stored: Received<PolicyInfo> = serde_json::from_value(stored)?;
-            output::print_response(&stored, args.output, |policy, _| render(policy))?;
+            output::print_warning(stored.warning.as_deref());
+            args.output.print(&stored, |_| render(&stored))?;
         }
         PolicyVerb::Get(NameArgs { name, output }) => {
             let policy = client.get_policy(&name).await;
             let policy = policy.with_context(|| format!("cannot read the policy {name}"))?;
-            output::print_response(&policy, output, |policy, _| render(policy))?;
+            output.print(&policy, |_| render(&policy))?;
         }
         PolicyVerb::List(output) => {
-            let policies = client
-                .list_policies()
-                .await
-                .context("cannot list the policies")?;
-            output::print_response(&policies, output, |policies, _| render_list(policies))?;
+            let policies = client.list_policies().await;
+            let policies = policies.context("cannot list the policies")?;
+            output.print(&policies, |_| render_list(&policies))?;
         }
         PolicyVerb::Delete(NameArgs { name, output }) => {
             let deleted = client.remove_policy(&name).await;
             let deleted = deleted.with_context(|| format!("cannot delete the policy {name}"))?;
-            output::print_response(&deleted, output, |_, _| {
-                format!("deleted the policy {}\n", printable(&name))
-            })?;
+            output.print_line(&deleted, &format!("deleted the policy {name}"))?;
         }
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
 fn from_options(args: &PutArgs) -> anyhow::Result<Value> {
@@ -149,46 +143,34 @@ fn parse_rule(text: &str) -> anyhow::Result<Value> {
 }
 
 fn render(policy: &PolicyInfo) -> String {
-    let title = format!(
-        "{}  {}",
-        printable(&policy.name),
-        printable(&policy.description)
-    );
-    let mut out = format!("{}\n", title.trim_end());
-    let row = |rule: &RuleInfo| {
-        let namespace = match rule.namespace.as_str() {
-            "" => "(none)",
-            namespace => namespace,
-        };
-        let key = format!("{}*", rule.key_prefix);
-        let permissions: Vec<_> = rule.permissions.iter().map(ToString::to_string).collect();
-        printable_row([namespace, &rule.topic, &key, &permissions.join(", ")])
+    let (name, description) = (printable(&policy.name), printable(&policy.description));
+    let title = format!("{name}  {description}");
+    let permissions = |rule: &RuleInfo| {
+        let names: Vec<_> = rule.permissions.iter().map(ToString::to_string).collect();
+        names.join(", ")
     };
-    let rows: Vec<_> = policy.rules.iter().map(row).collect();
-    if !rows.is_empty() {
-        out.push('\n');
-        out.push_str(&table(&["NAMESPACE", "TOPIC", "KEY", "PERMISSIONS"], &rows));
-    }
-    let rights: Vec<_> = (policy.rights.iter())
-        .filter(|(_, level)| **level != Level::None)
-        .map(|(right, level)| printable_row([&right.to_lowercase(), &level.to_string()]))
-        .collect();
-    if !rights.is_empty() {
-        out.push('\n');
-        out.push_str(&table(&["RIGHT", "LEVEL"], &rights));
-    }
-    out
+    let rules = Table::of(&policy.rules)
+        .column("NAMESPACE", |it| {
+            non_empty(&it.namespace).unwrap_or("(none)")
+        })
+        .column("TOPIC", |it| &it.topic)
+        .column("KEY", |it| format!("{}*", it.key_prefix))
+        .column("PERMISSIONS", permissions)
+        .render_paragraph();
+    let rights = policy.rights.iter();
+    let rights = Table::of(rights.filter(|(_, level)| **level != Level::None))
+        .column("RIGHT", |(right, _)| right.to_lowercase())
+        .column("LEVEL", |(_, level)| level)
+        .render_paragraph();
+    format!("{}\n{rules}{rights}", title.trim_end())
 }
 
 fn render_list(list: &PolicyList) -> String {
-    let rows: Vec<_> = (list.policies.iter())
-        .map(|policy| printable_row([&policy.name, &policy.description]))
-        .collect();
-    let built_in = "The policies management (everything) and agent (for relays) always exist.\n";
-    match rows.is_empty() {
-        true => format!("There are no policies of your own. {built_in}"),
-        false => table(&["NAME", "DESCRIPTION"], &rows),
-    }
+    let built_in = "The policies management (everything) and agent (for relays) always exist.";
+    Table::of(&list.policies)
+        .column("NAME", |it| &it.name)
+        .column("DESCRIPTION", |it| &it.description)
+        .render_or(&format!("There are no policies of your own. {built_in}"))
 }
 
 #[cfg(test)]

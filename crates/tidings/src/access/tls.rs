@@ -5,7 +5,6 @@ use std::fs::{DirBuilder, OpenOptions};
 use std::io::Write as _;
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 use std::time::SystemTime;
 
 use anyhow::{Context as _, bail, ensure};
@@ -14,9 +13,8 @@ use serde::Serialize;
 use serde_json::json;
 use tidings_tls::{Authority, CertificateInfo, NodeRole, Validity};
 
-use crate::terminal::output::{self, OutputArgs};
-use crate::terminal::printable::printable;
-use crate::terminal::table::table;
+use crate::terminal::output::OutputArgs;
+use crate::terminal::table::Table;
 
 /// Days for which an authority is valid, and the most for a certificate.
 const AUTHORITY_DAYS: u32 = 3650;
@@ -41,7 +39,7 @@ Examples:
 
 Servers use the certificates for each other and for the HTTP API. The certificate of an agent also
 identifies it to servers, but cannot be used to join them as a server.")]
-    Init(InitArgs),
+    Init(CreateArgs),
     /// Create certificates for further nodes, with the authority of `tidings tls init`
     #[command(
         visible_alias = "create",
@@ -52,7 +50,7 @@ Examples:
 
 To renew a certificate, move the folder of its node away first."
     )]
-    Add(AddArgs),
+    Add(CreateArgs),
     /// Show the names, the role and the expiry of certificates
     #[command(
         visible_alias = "get",
@@ -61,22 +59,8 @@ To renew a certificate, move the folder of its node away first."
     Show(ShowArgs),
 }
 
-/// The arguments of `tidings tls init`.
 #[derive(Args, Debug)]
-pub struct InitArgs {
-    #[command(flatten)]
-    create: CreateArgs,
-}
-
-/// The arguments of `tidings tls add`.
-#[derive(Args, Debug)]
-pub struct AddArgs {
-    #[command(flatten)]
-    create: CreateArgs,
-}
-
-#[derive(Args, Debug)]
-struct CreateArgs {
+pub struct CreateArgs {
     /// Directory of the authority, which gets a folder for each node
     #[arg(long, value_name = "DIR", default_value = "/etc/tidings/tls")]
     dir: PathBuf,
@@ -123,10 +107,10 @@ struct NodeFiles<'a> {
     folder: PathBuf,
 }
 
-pub fn run(verb: TlsVerb) -> anyhow::Result<ExitCode> {
+pub fn run(verb: TlsVerb) -> anyhow::Result<()> {
     match verb {
         TlsVerb::Init(args) => {
-            let dir = absolute(&args.create.dir)?;
+            let dir = absolute(&args.dir)?;
             let authority = Authority::create(Validity::Days(AUTHORITY_DAYS))?;
             let [certificate, key] = [AUTHORITY, AUTHORITY_KEY].map(|name| dir.join(name));
             for file in [&certificate, &key] {
@@ -137,19 +121,19 @@ pub fn run(verb: TlsVerb) -> anyhow::Result<ExitCode> {
                     file.display()
                 );
             }
-            let nodes = new_nodes(&args.create, &dir)?;
+            let nodes = new_nodes(&args, &dir)?;
             create_folder(&dir)?;
             write_new(&certificate, authority.certificate())?;
             write_new(&key, &authority.key())?;
-            create(&authority, &nodes, args.create.days)?;
+            create(&authority, &nodes, args.days)?;
             let next = format!(
                 "\nKeep {} secret, best on another machine: it can sign certificates for new servers.\n",
                 key.display()
             );
-            print_created(args.create.output, &dir, &nodes, &next)?;
+            print_created(args.output, &dir, &nodes, &next)?;
         }
         TlsVerb::Add(args) => {
-            let dir = absolute(&args.create.dir)?;
+            let dir = absolute(&args.dir)?;
             let [certificate, key] = [AUTHORITY, AUTHORITY_KEY].map(|name| {
                 let file = dir.join(name);
                 tidings_text_file::read(&file).with_context(|| {
@@ -162,16 +146,17 @@ pub fn run(verb: TlsVerb) -> anyhow::Result<ExitCode> {
             });
             let authority = Authority::from_pem(&certificate?, &key?)
                 .with_context(|| format!("cannot use the authority in {}", dir.display()))?;
-            let nodes = new_nodes(&args.create, &dir)?;
-            create(&authority, &nodes, args.create.days)?;
-            print_created(args.create.output, &dir, &nodes, "")?;
+            let nodes = new_nodes(&args, &dir)?;
+            create(&authority, &nodes, args.days)?;
+            print_created(args.output, &dir, &nodes, "")?;
         }
         TlsVerb::Show(args) => {
-            let all: anyhow::Result<Vec<_>> = args.files.iter().map(|file| show(file)).collect();
-            output::print_response(&all?, args.output, |all, _| render(all))?;
+            let all = args.files.iter().map(|file| show(file));
+            let all = all.collect::<anyhow::Result<Vec<_>>>()?;
+            args.output.print(&all, |_| render(&all))?;
         }
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
 fn absolute(dir: &Path) -> anyhow::Result<PathBuf> {
@@ -185,19 +170,13 @@ fn parse_node(text: &str) -> Result<Node, String> {
     if name.is_empty() || name.starts_with(['.', '-']) || !name.chars().all(is_valid) {
         return Err("the name must consist of letters, digits, `-`, `_` and `.`".to_owned());
     }
-    let hosts: Vec<String> = hosts
-        .split(',')
-        .filter(|host| !host.is_empty())
-        .map(str::to_owned)
-        .collect();
+    let hosts = hosts.split(',').filter(|host| !host.is_empty());
+    let (name, hosts) = (name.to_owned(), Vec::from_iter(hosts.map(str::to_owned)));
     match hosts.iter().find(|host| !is_host(host)) {
         Some(host) => Err(format!(
             "{host:?} is neither a host name nor an IP address; ports do not belong in certificates"
         )),
-        None => Ok(Node {
-            name: name.to_owned(),
-            hosts,
-        }),
+        None => Ok(Node { name, hosts }),
     }
 }
 
@@ -275,41 +254,38 @@ fn print_created(
     next: &str,
 ) -> anyhow::Result<()> {
     let folders = nodes.iter().map(|files| {
-        let role = match files.role {
-            NodeRole::Server => "server",
-            NodeRole::Agent => "agent",
-        };
-        json!({ "Name": files.node.name, "Role": role, "Folder": files.folder })
+        json!({ "Name": files.node.name, "Role": role_name(files.role), "Folder": files.folder })
     });
     let created = json!({ "Authority": dir.join(AUTHORITY), "Nodes": folders.collect::<Vec<_>>() });
-    output::print_response(&created, output, |_, _| describe(dir, nodes) + next)
+    output.print(&created, |_| describe(dir, nodes) + next)
+}
+
+fn role_name(role: NodeRole) -> &'static str {
+    match role {
+        NodeRole::Server => "server",
+        NodeRole::Agent => "agent",
+    }
 }
 
 fn describe(dir: &Path, nodes: &[NodeFiles<'_>]) -> String {
     let mut text = "Created the certificates.".to_owned();
-    let hosts = nodes
-        .iter()
-        .map(|files| files.node.hosts.first().unwrap_or(&files.node.name));
-    let mut remote = nodes
-        .iter()
-        .zip(hosts)
-        .filter(|(_, host)| !is_this_machine(host))
-        .peekable();
+    let remote = nodes.iter().filter_map(|NodeFiles { node, folder, .. }| {
+        let host = node.hosts.first().unwrap_or(&node.name);
+        (!is_this_machine(host)).then_some((folder, host))
+    });
+    let mut remote = remote.peekable();
     if remote.peek().is_some() {
         let dir = dir.display();
         let _ = writeln!(
             text,
             " Create {dir} on each node, and copy its folder there:\n"
         );
-        for (NodeFiles { folder, .. }, host) in remote {
+        for (folder, host) in remote {
             let _ = writeln!(text, "  scp -rp {} {host}:{dir}/", folder.display());
         }
     }
     text.push_str("\nThe user of the agent must own the files there. Add these settings, and restart the agent:\n");
-    for (role, others) in [
-        (NodeRole::Server, "other servers"),
-        (NodeRole::Agent, "other agents"),
-    ] {
+    for role in [NodeRole::Server, NodeRole::Agent] {
         let mut same_role = nodes.iter().filter(|files| files.role == role);
         let Some(first) = same_role.next() else {
             continue;
@@ -320,7 +296,8 @@ fn describe(dir: &Path, nodes: &[NodeFiles<'_>]) -> String {
             let (first, names) = (&first.node.name, names.join(", "));
             let _ = writeln!(
                 text,
-                "\nThe {others} ({names}) need the same with their name instead of {first}."
+                "\nThe other {}s ({names}) need the same with their name instead of {first}.",
+                role_name(role)
             );
         }
     }
@@ -366,10 +343,7 @@ struct ShownCertificate {
 
 fn show(file: &Path) -> anyhow::Result<ShownCertificate> {
     let info = CertificateInfo::from_file(file)?;
-    let role = info.role().map(|role| match role {
-        NodeRole::Server => "server",
-        NodeRole::Agent => "agent",
-    });
+    let role = info.role().map(role_name);
     let left = info.time_left(SystemTime::now());
     Ok(ShownCertificate {
         days_left: left.as_secs() / 86_400,
@@ -380,18 +354,12 @@ fn show(file: &Path) -> anyhow::Result<ShownCertificate> {
 }
 
 fn render(all: &[ShownCertificate]) -> String {
-    let rows: Vec<Vec<String>> = all
-        .iter()
-        .map(|one| {
-            vec![
-                printable(&one.file).into_owned(),
-                one.role.unwrap_or("-").to_owned(),
-                one.days_left.to_string(),
-                printable(&one.names.join(", ")).into_owned(),
-            ]
-        })
-        .collect();
-    table(&["FILE", "ROLE", "DAYS LEFT", "NAMES"], &rows)
+    Table::of(all)
+        .column("FILE", |it| &it.file)
+        .optional("ROLE", |it| it.role)
+        .column("DAYS LEFT", |it| it.days_left)
+        .column("NAMES", |it| it.names.join(", "))
+        .render()
 }
 
 #[cfg(test)]
@@ -409,7 +377,7 @@ mod tests {
         verb: TlsVerb,
     }
 
-    fn run_line(dir: &Path, line: &str) -> anyhow::Result<ExitCode> {
+    fn run_line(dir: &Path, line: &str) -> anyhow::Result<()> {
         let (verb, rest) = line.split_once(' ').unwrap();
         let start = ["tls", verb, "--dir", dir.to_str().unwrap()];
         run(Line::try_parse_from(start.into_iter().chain(rest.split(' ')))?.verb)

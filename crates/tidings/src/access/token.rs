@@ -1,7 +1,5 @@
 //! `tidings token`: tokens with limited permissions.
 
-use std::process::ExitCode;
-
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use tidings_api_types::access::tokens::{OwnToken, TokenInfo, TokenList, TokenRequest};
@@ -9,7 +7,7 @@ use tidings_client::Client;
 
 use crate::terminal::output::{self, OutputArgs};
 use crate::terminal::printable::printable;
-use crate::terminal::table::{printable_row, table};
+use crate::terminal::table::{Table, non_empty};
 
 /// Verbs for tokens.
 #[derive(Debug, Subcommand)]
@@ -80,52 +78,42 @@ pub struct RevokeArgs {
     output: OutputArgs,
 }
 
-pub async fn run(verb: TokenVerb, client: Client) -> anyhow::Result<ExitCode> {
+pub async fn run(verb: TokenVerb, client: Client) -> anyhow::Result<()> {
     match verb {
         TokenVerb::Create(args) => create(args, &client).await?,
         TokenVerb::List(output) => {
-            let tokens = client
-                .list_tokens()
-                .await
-                .context("cannot list the tokens")?;
-            output::print_response(&tokens, output, |tokens, _| render_list(tokens))?;
+            let tokens = client.list_tokens().await;
+            let tokens = tokens.context("cannot list the tokens")?;
+            output.print(&tokens, |_| render_list(&tokens))?;
         }
         TokenVerb::Show(ShowArgs { accessor, output }) if accessor == "self" => {
             let token = client.own_token().await.context("cannot show token self")?;
-            output::print_response(&token, output, |token, _| render_own(token))?;
+            output.print(&token, |_| render_own(&token))?;
         }
         TokenVerb::Show(ShowArgs { accessor, output }) => {
             let token = client.get_token(&accessor).await;
             let token = token.with_context(|| format!("cannot show token {accessor}"))?;
-            output::print_response(&token, output, |token, _| render(token))?;
+            output.print(&token, |_| render(&token))?;
         }
         TokenVerb::Revoke(RevokeArgs { accessor, output }) => {
             let revoked = client.delete_token(&accessor).await;
             let revoked = revoked.with_context(|| format!("cannot revoke token {accessor}"))?;
-            output::print_response(&revoked, output, |_, _| {
-                format!("revoked token {}\n", printable(&accessor))
-            })?;
+            output.print_line(&revoked, &format!("revoked token {accessor}"))?;
         }
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
 async fn create(args: CreateArgs, client: &Client) -> anyhow::Result<()> {
-    let CreateArgs {
-        policies,
-        name,
-        ttl,
-        output,
-    } = args;
     let request = TokenRequest {
-        name,
-        policies,
-        ttl,
+        name: args.name,
+        policies: args.policies,
+        ttl: args.ttl,
     };
     let created = client.add_token(&request).await;
     let created = created.context("cannot create the token")?;
-    output::print_warning(created.json());
-    output::print_response(&created, output, |created, _| {
+    output::print_warning(created.warning.as_deref());
+    args.output.print(&created, |_| {
         render(&created.token) + &line("Secret", &created.secret)
     })
 }
@@ -152,10 +140,7 @@ fn render(token: &TokenInfo) -> String {
 }
 
 fn render_own(token: &OwnToken) -> String {
-    let accessor = match token.accessor.as_str() {
-        "" => "(the agents' own token)",
-        accessor => accessor,
-    };
+    let accessor = non_empty(&token.accessor).unwrap_or("(the agents' own token)");
     let policies = match token.unlimited {
         true => String::from("everything is permitted"),
         false => token.policies.join(", "),
@@ -164,19 +149,10 @@ fn render_own(token: &OwnToken) -> String {
 }
 
 fn render_list(list: &TokenList) -> String {
-    let row = |token: &TokenInfo| {
-        printable_row([
-            &token.accessor,
-            &token.name,
-            &token.policies.join(", "),
-            &expiry(token),
-        ])
-    };
-    let rows: Vec<_> = list.tokens.iter().map(row).collect();
-    match rows.is_empty() {
-        true => {
-            "There are no tokens. Create one with: tidings token create --policy NAME\n".to_owned()
-        }
-        false => table(&["ACCESSOR", "NAME", "POLICIES", "EXPIRES"], &rows),
-    }
+    Table::of(&list.tokens)
+        .column("ACCESSOR", |it| &it.accessor)
+        .column("NAME", |it| &it.name)
+        .column("POLICIES", |it| it.policies.join(", "))
+        .column("EXPIRES", expiry)
+        .render_or("There are no tokens. Create one with: tidings token create --policy NAME")
 }

@@ -7,7 +7,7 @@ use tidings_archive::Catalog;
 use tidings_event::Index;
 use tidings_timeline::StateView;
 
-use crate::terminal::output::format_number;
+use crate::terminal::output::format_frames;
 use crate::terminal::printable::printable;
 
 /// Frames in the archive.
@@ -31,7 +31,7 @@ impl ArchivedFrames {
         })
     }
 
-    /// Those before `frame`.
+    /// The archived frames before `frame`; `None` if there are none.
     pub fn before(self, frame: Index) -> Option<ArchivedFrames> {
         (self.first < frame).then(|| ArchivedFrames {
             last: self.last.min(frame.previous()),
@@ -42,14 +42,7 @@ impl ArchivedFrames {
 
 impl fmt::Display for ArchivedFrames {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (first, last) = (
-            format_number(self.first.get()),
-            format_number(self.last.get()),
-        );
-        let url = printable(&self.url);
-        write!(
-            f,
-            "frames {first} to {last}, which are in the archive {url}"
-        )
+        let (frames, url) = (format_frames(self.first, self.last), printable(&self.url));
+        write!(f, "{frames}, which are in the archive {url}")
     }
 }

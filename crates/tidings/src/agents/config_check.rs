@@ -1,7 +1,5 @@
 //! `tidings config check`: validates a configuration and prints it.
 
-use std::process::ExitCode;
-
 use anyhow::Context as _;
 use serde_json::{Map, Value, json};
 use tidings_agent::{
@@ -9,7 +7,7 @@ use tidings_agent::{
 };
 
 use crate::agents::agent::AgentArgs;
-use crate::terminal::output::{self, OutputArgs};
+use crate::terminal::output::OutputArgs;
 
 /// The arguments of `tidings config check`: those of the agent.
 #[derive(Clone, Debug, clap::Args)]
@@ -30,7 +28,7 @@ pub struct ConfigCheckArgs {
 /// # Errors
 ///
 /// If the configuration is invalid.
-pub fn run(args: ConfigCheckArgs) -> anyhow::Result<ExitCode> {
+pub fn run(args: ConfigCheckArgs) -> anyhow::Result<()> {
     let loaded = args.agent.layers().load()?;
     args.agent.demo.demo(&loaded)?;
     let mut warnings = loaded.warnings.clone();
@@ -45,11 +43,10 @@ pub fn run(args: ConfigCheckArgs) -> anyhow::Result<ExitCode> {
         eprintln!("warning: {warning}");
     }
     if args.quiet {
-        return Ok(ExitCode::SUCCESS);
+        return Ok(());
     }
     let response = json!({ "Settings": settings(&loaded)? });
-    output::print_response(&response, args.output, |_, _| loaded.explain())?;
-    Ok(ExitCode::SUCCESS)
+    args.output.print(&response, |_| loaded.explain())
 }
 
 /// Each setting with its value and the source of that. The value is null if it is secret or cannot be configured.

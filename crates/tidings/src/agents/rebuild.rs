@@ -1,15 +1,13 @@
 //! `tidings rebuild`: moves the files of a damaged server aside, so that it copies its data from the others.
 
-use std::fmt::Write as _;
 use std::path::PathBuf;
-use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::Args;
 use serde_json::json;
 use tidings_raft::SetAside;
 
-use crate::terminal::output::{self, OutputArgs};
+use crate::terminal::output::OutputArgs;
 
 /// The arguments of `tidings rebuild`.
 #[derive(Args, Debug)]
@@ -21,7 +19,7 @@ pub struct RebuildArgs {
     pub output: OutputArgs,
 }
 
-pub fn run(args: &RebuildArgs) -> anyhow::Result<ExitCode> {
+pub fn run(args: &RebuildArgs) -> anyhow::Result<()> {
     let aside = tidings_raft::set_aside(&args.data_dir)
         .with_context(|| format!("cannot rebuild {}", args.data_dir.display()))?;
     let response = json!({
@@ -29,33 +27,17 @@ pub fn run(args: &RebuildArgs) -> anyhow::Result<ExitCode> {
         "Moved": aside.moved,
         "Server": aside.node.map(|id| id.to_string()),
     });
-    output::print_response(&response, args.output, |_, _| render(&aside))?;
-    Ok(ExitCode::SUCCESS)
+    args.output.print(&response, |_| render(&aside))
 }
 
 fn render(aside: &SetAside) -> String {
-    let mut text = String::new();
-    let _ = writeln!(
-        text,
-        "moved {} to {}",
-        aside.moved.join(", "),
-        aside.folder.display()
-    );
-    let _ = match aside.node {
-        Some(node) => writeln!(
-            text,
-            "the server will replace server {node} at its next start"
-        ),
-        None => writeln!(
-            text,
-            "the old id of this server is unknown: once the server is back, remove its old entry with `tidings server remove NAME`"
-        ),
+    let (moved, folder) = (aside.moved.join(", "), aside.folder.display());
+    let replaced = match aside.node {
+        Some(node) => format!("the server will replace server {node} at its next start"),
+        None => "the old id of this server is unknown: once the server is back, remove its old entry with `tidings server remove NAME`".to_owned(),
     };
-    let _ = writeln!(
-        text,
-        "next: start the agent as before, with --server and --join HOST:7481 of another server; once `tidings server list` shows that it has caught up, delete that folder"
-    );
-    text
+    let next = "next: start the agent as before, with --server and --join HOST:7481 of another server; once `tidings server list` shows that it has caught up, delete that folder";
+    format!("moved {moved} to {folder}\n{replaced}\n{next}\n")
 }
 
 #[cfg(test)]

@@ -7,9 +7,11 @@ use anyhow::Context as _;
 use clap::Args;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
+use tidings_api_types::archive::ArchiveStatus;
 use tidings_client::{Client, Health, Server};
 use tidings_event_handlers::{HandlerReport, ScriptOutcome};
 
+use crate::process::exit_code::exit_code;
 use crate::terminal::output::{
     self, Format, OutputArgs, Style, TerminalStyle, format_bytes, format_number, pluralize,
 };
@@ -34,15 +36,11 @@ pub async fn run(args: StatusArgs, client: Client) -> anyhow::Result<ExitCode> {
         Format::Json => format!("{}\n", status.as_value()),
         Format::Text => {
             let health = client.health().await.context("cannot get the health")?;
-            render(
-                status.as_value(),
-                &health,
-                &client.address(),
-                TerminalStyle::for_stdout(),
-            )
+            let terminal = TerminalStyle::for_stdout();
+            render(status.as_value(), &health, &client.address(), terminal)
         }
     };
-    output::print(&text).context("cannot write to standard output")?;
+    output::print(&text)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -50,10 +48,10 @@ pub async fn run(args: StatusArgs, client: Client) -> anyhow::Result<ExitCode> {
 async fn check_readiness(output: OutputArgs, client: &Client) -> anyhow::Result<ExitCode> {
     let health = client.health().await.context("cannot get the health")?;
     let response = json!({ "Ready": health.is_ready(), "NotReady": health.not_ready });
-    output::print_response(&response, output, |_, terminal| {
+    output.print(&response, |terminal| {
         format!("{}\n", readiness(&health, &client.address(), terminal))
     })?;
-    Ok(ExitCode::from(u8::from(!health.is_ready())))
+    Ok(exit_code(health.is_ready()))
 }
 
 /// For example `http://127.0.0.1:7480 is ready`.
@@ -108,20 +106,19 @@ fn render(status: &Value, health: &Health, address: &str, terminal: TerminalStyl
             value => flatten(&label(name), value, &mut facts),
         }
     }
-    let all_facts = facts
-        .iter()
-        .chain(sections.iter().flat_map(|(_, facts)| facts));
+    let all_facts = sections.iter().flat_map(|(_, facts)| facts).chain(&facts);
     let width = all_facts.map(|(name, _)| name.len()).max().unwrap_or(0);
     let mut text = readiness(health, address, terminal) + "\n";
     // The agent stays ready, but its disk fills.
-    if status["Archive"]["Failure"].is_string() {
+    let archive = ArchiveStatus::deserialize(&status[ArchiveStatus::SECTION]);
+    if archive.is_ok_and(|archive| archive.failure.is_some()) {
         let warning = "its archive is failing: see the section archive";
         let _ = writeln!(text, "{}", terminal.paint(Style::Red, warning));
     }
-    push_facts(&facts, width, terminal, &mut text);
+    text += &facts_text(&facts, width, terminal);
     for (name, facts) in &sections {
         let _ = writeln!(text, "{}", terminal.paint(Style::Bold, name));
-        push_facts(facts, width, terminal, &mut text);
+        text += &facts_text(facts, width, terminal);
     }
     if !handlers.is_empty() {
         let _ = writeln!(text, "{}", terminal.paint(Style::Bold, "handlers"));
@@ -167,20 +164,12 @@ fn format_handler(handler: &HandlerReport) -> String {
     format!("{}\n", printable(&line))
 }
 
-fn push_facts(
-    facts: &[(String, String)],
-    width: usize,
-    terminal: TerminalStyle,
-    text: &mut String,
-) {
-    for (name, value) in facts {
+fn facts_text(facts: &[(String, String)], width: usize, terminal: TerminalStyle) -> String {
+    let lines = facts.iter().map(|(name, value)| {
         let spaces = " ".repeat(width - name.len());
-        let _ = writeln!(
-            text,
-            "  {}{spaces}  {value}",
-            terminal.paint(Style::Dim, name)
-        );
-    }
+        format!("  {}{spaces}  {value}\n", terminal.paint(Style::Dim, name))
+    });
+    lines.collect()
 }
 
 /// Adds the fields of nested objects with their path: `{"Log":{"First":1}}` becomes `log first`.
@@ -188,13 +177,10 @@ fn flatten(path: &str, value: &Value, facts: &mut Vec<(String, String)>) {
     let shown = match value {
         Value::Object(members) => {
             for (name, value) in members {
-                let name = label(name);
-                let path = if path.is_empty() {
-                    name
-                } else {
-                    format!("{path} {name}")
-                };
-                flatten(&path, value, facts);
+                match path {
+                    "" => flatten(&label(name), value, facts),
+                    path => flatten(&format!("{path} {}", label(name)), value, facts),
+                }
             }
             return;
         }
@@ -212,13 +198,7 @@ fn flatten(path: &str, value: &Value, facts: &mut Vec<(String, String)>) {
             None => number.to_string(),
         },
         Value::Array(items) => {
-            let items: Vec<_> = items
-                .iter()
-                .map(|item| {
-                    item.as_str()
-                        .map_or_else(|| item.to_string(), str::to_owned)
-                })
-                .collect();
+            let items: Vec<_> = items.iter().map(output::format_json).collect();
             printable(&items.join(", ")).into_owned()
         }
     };
@@ -252,13 +232,9 @@ fn label(name: &str) -> String {
             text.push(' ');
         }
         after_lowercase = character.is_ascii_lowercase() || character.is_ascii_digit();
-        text.push(if character == '_' {
-            ' '
-        } else {
-            character.to_ascii_lowercase()
-        });
+        text.push(character.to_ascii_lowercase());
     }
-    text
+    text.replace('_', " ")
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! `tidings emit`: submits an event to the local agent through its Unix socket.
 
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -44,7 +43,7 @@ pub struct EmitArgs {
     pub output: OutputArgs,
 }
 
-pub async fn run(args: EmitArgs) -> anyhow::Result<ExitCode> {
+pub async fn run(args: EmitArgs) -> anyhow::Result<()> {
     let mut event = LocalEvent::parse(&args.name, &args.values)?;
     if let Some(severity) = args.severity {
         event.set_severity(severity)?;
@@ -73,8 +72,7 @@ pub async fn run(args: EmitArgs) -> anyhow::Result<ExitCode> {
         (Format::Json, true) => "{\"Spooled\":true}\n".to_owned(),
         (Format::Json, false) => format!("{{\"Index\":{index}}}\n"),
     };
-    output::print(&text).context("cannot write to standard output")?;
-    Ok(ExitCode::SUCCESS)
+    output::print(&text)
 }
 
 /// Returns after a short time, and prints a notice if no agent uses the socket then.

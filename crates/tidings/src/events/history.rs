@@ -53,7 +53,16 @@ async fn print_history(args: HistoryArgs, client: Client) -> anyhow::Result<()> 
     let is_reversed = request.newest_first != args.newest_first;
     let mut pages = client.events(request);
 
-    let mut printer = EventPrinter::new(args.output);
+    let terminal = TerminalStyle::for_stdout();
+    let mut formatter = EventFormatter::new(Layout::History, terminal, local_time::zone());
+    let mut print = |events: &[DescribedEvent]| {
+        let mut text = String::new();
+        match args.output {
+            Format::Text => formatter.push(events, &mut text),
+            Format::Json => text.extend(events.iter().flat_map(|it| [it.json.get(), "\n"])),
+        }
+        output::print_interruptibly(text)
+    };
     let mut bar = SearchBar::new();
     let (mut collected, mut collected_bytes) = (Vec::new(), 0);
     let mut is_empty = true;
@@ -84,14 +93,14 @@ async fn print_history(args: HistoryArgs, client: Client) -> anyhow::Result<()> 
             if io::stdout().is_terminal() {
                 bar.hide();
             }
-            printer.print(&events).await?;
+            print(&events).await?;
         }
         bar.show(pages.progress());
     }
     drop(bar);
     collected.reverse();
     for events in collected.chunks(EVENTS_PER_WRITE) {
-        printer.print(events).await?;
+        print(events).await?;
     }
     let outcome = Outcome {
         is_empty,
@@ -100,26 +109,4 @@ async fn print_history(args: HistoryArgs, client: Client) -> anyhow::Result<()> 
     };
     answer_notes::print(&client, &selection, outcome).await;
     Ok(())
-}
-
-struct EventPrinter {
-    format: Format,
-    formatter: EventFormatter,
-}
-
-impl EventPrinter {
-    fn new(format: Format) -> EventPrinter {
-        let terminal = TerminalStyle::for_stdout();
-        let formatter = EventFormatter::new(Layout::History, terminal, local_time::zone());
-        EventPrinter { format, formatter }
-    }
-
-    async fn print(&mut self, events: &[DescribedEvent]) -> anyhow::Result<()> {
-        let mut text = String::new();
-        match self.format {
-            Format::Text => self.formatter.push(events, &mut text),
-            Format::Json => text.extend(events.iter().flat_map(|it| [it.json.get(), "\n"])),
-        }
-        output::print_interruptibly(text).await
-    }
 }

@@ -1,16 +1,13 @@
 //! `tidings reporters`: lists the nodes that reported an event.
 
-use std::process::ExitCode;
-
 use anyhow::Context as _;
 use clap::Args;
 use tidings_api_types::reporters::Reporters;
 use tidings_client::Client;
 use tidings_event::Index;
 
-use crate::terminal::output::{self, OutputArgs};
-use crate::terminal::printable::printable;
-use crate::terminal::table::table;
+use crate::terminal::output::OutputArgs;
+use crate::terminal::table::Table;
 
 #[derive(Args, Debug)]
 pub struct ReportersArgs {
@@ -21,24 +18,18 @@ pub struct ReportersArgs {
     pub output: OutputArgs,
 }
 
-pub async fn run(args: ReportersArgs, client: Client) -> anyhow::Result<ExitCode> {
+pub async fn run(args: ReportersArgs, client: Client) -> anyhow::Result<()> {
     let reporters = client.list_reporters(Index(args.index)).await;
     let reporters =
         reporters.with_context(|| format!("cannot list the reporters of event {}", args.index))?;
-    output::print_response(&reporters, args.output, |reporters, _| render(reporters))?;
-    Ok(ExitCode::SUCCESS)
+    args.output.print(&reporters, |_| render(&reporters))
 }
 
 fn render(response: &Reporters) -> String {
-    let rows: Vec<Vec<String>> = (response.reporters.iter())
-        .map(|report| {
-            vec![
-                printable(&report.node).into_owned(),
-                report.time.to_string(),
-            ]
-        })
-        .collect();
-    table(&["NODE", "REPORTED AT"], &rows)
+    Table::of(&response.reporters)
+        .column("NODE", |it| &it.node)
+        .column("REPORTED AT", |it| it.time)
+        .render()
 }
 
 #[cfg(test)]

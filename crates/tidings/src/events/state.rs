@@ -5,20 +5,24 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
-use tidings_client::{Client, Entry, ListRequest, Moment, PutOptions, StateTopic};
+use serde::Serialize;
+use tidings_client::{Client, Entry, ListRequest, Moment, PutOptions};
 use tidings_event::{Index, Summary};
 
 use crate::events::publish::read_payload;
 use crate::options::moment::{SEARCH_TIME_MAX, parse_moment};
 use crate::terminal::output::{self, Format, OutputArgs, TerminalStyle, format_number, pluralize};
-use crate::terminal::printable::printable;
+use crate::terminal::printable::{escaped, printable, printable_lines};
 use crate::terminal::search_progress::with_spinner;
-use crate::terminal::table::table;
+use crate::terminal::table::{Table, table};
 
 /// Longest part of a payload in a table, in columns.
 const PAYLOAD_COLUMNS_MAX: usize = 120;
 /// Number of keys that the error about an incomplete list names.
 const UNKNOWN_KEYS_MAX: usize = 10;
+
+const NO_ENTRIES: &str =
+    "The state has no entries in this namespace. Add one with: tidings state put TOPIC KEY JSON";
 
 /// Verbs for the state.
 #[derive(Debug, Subcommand)]
@@ -149,7 +153,7 @@ impl Change {
             Format::Text => format!("{action} at index {index}\n"),
             Format::Json => format!("{{\"Index\":{index}}}\n"),
         };
-        output::print(&text).context("cannot write to standard output")
+        output::print(&text)
     }
 }
 
@@ -178,7 +182,7 @@ pub async fn run(verb: StateVerb, client: Client) -> anyhow::Result<ExitCode> {
             let Some(entry) = entry else {
                 return Ok(report_missing(&name, at));
             };
-            output::print_response(&entry, output, |entry, _| entry_text(entry))?;
+            output.print(&entry, |_| entry_text(&entry))?;
         }
         StateVerb::List(args) => list(args, &client).await?,
         StateVerb::Delete(DeleteArgs { name, change }) => {
@@ -225,13 +229,7 @@ async fn list(args: ListArgs, client: &Client) -> anyhow::Result<()> {
             rows.extend(entries.iter().map(row));
             Ok(())
         }
-        Format::Json => {
-            let text = entries
-                .iter()
-                .map(json_line)
-                .collect::<anyhow::Result<String>>()?;
-            output::print(&text).context("cannot write to standard output")
-        }
+        Format::Json => output::print(&json_lines(entries)?),
     };
     let (mut unknown, mut unknown_keys) = (0, Vec::new());
     if let Some(at) = args.at {
@@ -252,7 +250,7 @@ async fn list(args: ListArgs, client: &Client) -> anyhow::Result<()> {
     }
     if args.output == Format::Text {
         let text = list_text(&rows, TerminalStyle::for_stdout());
-        output::print(&text).context("cannot write to standard output")?;
+        output::print(&text)?;
     }
     anyhow::ensure!(unknown == 0, incomplete_list(unknown, unknown_keys));
     Ok(())
@@ -273,48 +271,26 @@ fn incomplete_list(unknown: u64, mut keys: Vec<String>) -> String {
 async fn list_topics(output: Format, client: &Client) -> anyhow::Result<()> {
     let topics = client.state_topics(None).await;
     let topics = topics.context("cannot list the topics of the state")?;
-    let text = match output {
-        Format::Text if topics.is_empty() => {
-            "The state has no entries in this namespace. Add one with: tidings state put TOPIC KEY JSON\n"
-                .to_owned()
-        }
-        Format::Text => topics_text(&topics),
-        Format::Json => {
-            let lines = topics.iter().map(serde_json::to_string);
-            let lines: Vec<String> = lines.collect::<Result<_, _>>()?;
-            lines.iter().map(|line| line.clone() + "\n").collect()
-        }
-    };
-    output::print(&text).context("cannot write to standard output")
-}
-
-fn topics_text(topics: &[StateTopic]) -> String {
-    let row = |topic: &StateTopic| {
-        vec![
-            printable(&topic.topic).into_owned(),
-            format_number(topic.entries),
-            topic.modify_index.to_string(),
-        ]
-    };
-    let rows: Vec<Vec<String>> = topics.iter().map(row).collect();
-    table(&["TOPIC", "ENTRIES", "INDEX"], &rows)
+    output::print(&match output {
+        Format::Text => Table::of(&topics)
+            .column("TOPIC", |it| &it.topic)
+            .column("ENTRIES", |it| format_number(it.entries))
+            .column("INDEX", |it| it.modify_index)
+            .render_or(NO_ENTRIES),
+        Format::Json => json_lines(&topics)?,
+    })
 }
 
 fn row(entry: &Entry) -> Vec<String> {
     let summary = Summary::of_entry(&entry.topic, &entry.key, entry.payload.get());
     let summary = summary.map(|summary| summary.to_string());
     let payload = printable(summary.as_deref().unwrap_or(entry.payload.get()));
+    let time = entry.time.to_string();
     vec![
-        printable(&entry.key).into_owned(),
-        printable(&entry.namespace).into_owned(),
+        escaped(&entry.key),
+        escaped(&entry.namespace),
         entry.modify_index.to_string(),
-        entry
-            .time
-            .to_string()
-            .get(..19)
-            .unwrap_or_default()
-            .to_owned()
-            + "Z",
+        format!("{}Z", time.get(..19).unwrap_or_default()),
         console::truncate_str(&payload, PAYLOAD_COLUMNS_MAX, "…").into_owned(),
     ]
 }
@@ -330,10 +306,9 @@ fn list_text(rows: &[Vec<String>], terminal: TerminalStyle) -> String {
     cut.collect()
 }
 
-fn json_line(entry: &Entry) -> anyhow::Result<String> {
-    let mut line = serde_json::to_string(entry).context("cannot encode the entry")?;
-    line.push('\n');
-    Ok(line)
+fn json_lines(items: &[impl Serialize]) -> serde_json::Result<String> {
+    let line = |item| Ok(serde_json::to_string(item)? + "\n");
+    items.iter().map(line).collect()
 }
 
 fn entry_text(entry: &Entry) -> String {
@@ -356,11 +331,7 @@ fn entry_text(entry: &Entry) -> String {
     let value = serde_json::from_str::<serde_json::Value>(entry.payload.get());
     let pretty = value.and_then(|value| serde_json::to_string_pretty(&value));
     let payload = pretty.unwrap_or_else(|_| entry.payload.get().to_owned());
-    for line in payload.lines() {
-        text.push_str(&printable(line));
-        text.push('\n');
-    }
-    text
+    text + &printable_lines(&payload, "")
 }
 
 #[cfg(test)]

@@ -55,11 +55,8 @@ pub fn report(error: &anyhow::Error) -> ExitCode {
 
 /// Whether the command failed because the reader of its output closed the pipe.
 fn is_broken_pipe(error: &anyhow::Error) -> bool {
-    error.chain().any(|cause| {
-        cause
-            .downcast_ref::<io::Error>()
-            .is_some_and(|error| error.kind() == io::ErrorKind::BrokenPipe)
-    })
+    let mut causes = error.chain().filter_map(|cause| cause.downcast_ref());
+    causes.any(|error: &io::Error| error.kind() == io::ErrorKind::BrokenPipe)
 }
 
 /// The error, its causes and a hint, each on its own line.
@@ -79,18 +76,9 @@ fn text(error: &anyhow::Error) -> String {
             continue;
         }
         let label = if depth == 0 { "error: " } else { "  because: " };
-        let mut lines = sentence.lines();
-        let first = lines.next().unwrap_or_default();
-        let _ = writeln!(text, "{label}{}", printable(first));
-        for line in lines {
-            let _ = writeln!(
-                text,
-                "{:width$}{}",
-                "",
-                printable(line),
-                width = label.len()
-            );
-        }
+        let lines: Vec<_> = sentence.lines().map(printable).collect();
+        let line_break = format!("\n{}", " ".repeat(label.len()));
+        let _ = writeln!(text, "{label}{}", lines.join(&line_break));
         previous = sentence;
     }
     if let Some(hint) = error.chain().find_map(hint) {
@@ -119,75 +107,69 @@ pub fn hint(cause: &(dyn Error + 'static)) -> Option<String> {
     if let Some(hint) = tls_hint(error) {
         return Some(hint.to_owned());
     }
-    match error {
+    let hint = match error {
         ClientError::Connect { address, .. } if address == DEFAULT_ADDRESS => {
-            Some("is an agent running? Start one with: tidings agent --dev".to_owned())
+            "is an agent running? Start one with: tidings agent --dev"
         }
-        ClientError::Connect { address, .. } => Some(format!(
+        ClientError::Connect { address, .. } => &format!(
             "is an agent running at {address}? Start one with `tidings agent --dev`, or select another with --addr URL or TIDINGS_ADDR"
-        )),
+        ),
         ClientError::TimedOut { .. } | ClientError::Broken { .. } => {
-            Some("is this the address of an agent? Its log shows what happened to the request".to_owned())
+            "is this the address of an agent? Its log shows what happened to the request"
         }
-        ClientError::Answer { .. } | ClientError::NotAFrame { .. } => {
-            Some(NOT_AN_AGENT.to_owned())
-        }
-        ClientError::Unsupported { .. } => Some(
+        ClientError::Answer { .. } | ClientError::NotAFrame { .. } => NOT_AN_AGENT,
+        ClientError::Unsupported { .. } => {
             "upgrade that agent, and the servers behind it if it is a relay; `tidings status` shows its version"
-                .to_owned(),
-        ),
-        ClientError::Gone { .. } => Some(
-            "start at the oldest retained frame with --from beginning, or at the current state with --from snapshot"
-                .to_owned(),
-        ),
-        ClientError::TimelineReset { .. } => Some(
-            "discard what you read from the old timeline; start again with --from beginning or --from snapshot"
-                .to_owned(),
-        ),
-        ClientError::Refused { status: 401 | 403, .. } => {
-            Some("set TIDINGS_TOKEN_FILE or TIDINGS_TOKEN to a valid token with sufficient permissions".to_owned())
         }
-        ClientError::Refused { code, .. } => match ErrorCode::from(code.as_str()) {
-            ErrorCode::CasMismatch => Some(
-                "the entry has changed: read it with `tidings state get`, then retry with its ModifyIndex as --cas"
-                    .to_owned(),
-            ),
-            ErrorCode::DiskFull => Some(
-                "free disk space on the agent's machine, or reduce its retention; with an archive, `tidings status` \
-                 shows whether uploads fail"
-                    .to_owned(),
-            ),
-            ErrorCode::StateFull => Some(
-                "`tidings state list` and `tidings state delete` free memory; `tidings status` shows how much is used"
-                    .to_owned(),
-            ),
-            ErrorCode::OutcomeUnknown => Some(
-                "the request may have been applied: publish again with the same --id, or check with `tidings stream`"
-                    .to_owned(),
-            ),
-            ErrorCode::SpoolFull | ErrorCode::SpoolFailed => Some(
-                "the event was not stored; `tidings status` shows the agent's spool and which servers it reaches"
-                    .to_owned(),
-            ),
-            ErrorCode::ServersRefused | ErrorCode::ChangeUnfinished => Some(
-                "`tidings server list` shows the servers and their leader".to_owned(),
-            ),
-            ErrorCode::OtherTimeline => Some(
-                "`tidings snapshot inspect` shows the timeline of a file; --any-timeline restores it anyway"
-                    .to_owned(),
-            ),
-            ErrorCode::Overloaded | ErrorCode::NoLeader | ErrorCode::NoServer | ErrorCode::Stopping => {
-                Some("retry in a moment; `tidings status` shows the state of the agent".to_owned())
-            }
-            ErrorCode::IndexAhead => Some(
-                "was the agent's data deleted? Start again with --from beginning or --from snapshot"
-                    .to_owned(),
-            ),
-            _ if code == "http_404" => Some(NOT_AN_AGENT.to_owned()),
-            _ => None,
-        },
-        _ => None,
-    }
+        ClientError::Gone { .. } => {
+            "start at the oldest retained frame with --from beginning, or at the current state with --from snapshot"
+        }
+        ClientError::TimelineReset { .. } => {
+            "discard what you read from the old timeline; start again with --from beginning or --from snapshot"
+        }
+        ClientError::Refused {
+            status: 401 | 403, ..
+        } => "set TIDINGS_TOKEN_FILE or TIDINGS_TOKEN to a valid token with sufficient permissions",
+        ClientError::Refused { code, .. } => code_hint(code)?,
+        _ => return None,
+    };
+    Some(hint.to_owned())
+}
+
+/// What to do about an error code of the agent.
+fn code_hint(code: &str) -> Option<&'static str> {
+    Some(match ErrorCode::from(code) {
+        ErrorCode::CasMismatch => {
+            "the entry has changed: read it with `tidings state get`, then retry with its ModifyIndex as --cas"
+        }
+        ErrorCode::DiskFull => {
+            "free disk space on the agent's machine, or reduce its retention; with an archive, `tidings status` \
+             shows whether uploads fail"
+        }
+        ErrorCode::StateFull => {
+            "`tidings state list` and `tidings state delete` free memory; `tidings status` shows how much is used"
+        }
+        ErrorCode::OutcomeUnknown => {
+            "the request may have been applied: publish again with the same --id, or check with `tidings stream`"
+        }
+        ErrorCode::SpoolFull | ErrorCode::SpoolFailed => {
+            "the event was not stored; `tidings status` shows the agent's spool and which servers it reaches"
+        }
+        ErrorCode::ServersRefused | ErrorCode::ChangeUnfinished => {
+            "`tidings server list` shows the servers and their leader"
+        }
+        ErrorCode::OtherTimeline => {
+            "`tidings snapshot inspect` shows the timeline of a file; --any-timeline restores it anyway"
+        }
+        ErrorCode::Overloaded | ErrorCode::NoLeader | ErrorCode::NoServer | ErrorCode::Stopping => {
+            "retry in a moment; `tidings status` shows the state of the agent"
+        }
+        ErrorCode::IndexAhead => {
+            "was the agent's data deleted? Start again with --from beginning or --from snapshot"
+        }
+        _ if code == "http_404" => NOT_AN_AGENT,
+        _ => return None,
+    })
 }
 
 /// What to do about a failed TLS connection.

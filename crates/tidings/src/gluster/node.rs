@@ -25,7 +25,7 @@ pub struct Node {
 
 impl Node {
     /// All servers, sorted by name. The webhooks are stored on all of them. If the token may not list them, the agent
-    /// behind `client` stands for them.
+    /// behind `client` is the only node.
     pub async fn servers(client: &Client) -> anyhow::Result<Vec<Node>> {
         let own_name = status(client).await.context("cannot get the status")?.node;
         let known = match client.servers().await {
@@ -166,10 +166,7 @@ impl Node {
         node_name: fn(&T) -> &str,
     ) -> Result<(&Client, T), NodeStatus> {
         let down = |reason| NodeStatus::down(&self.name, reason);
-        let client = self
-            .client
-            .as_ref()
-            .map_err(|reason| down(reason.clone()))?;
+        let client = self.client.as_ref().map_err(|it| down(it.clone()))?;
         let status = request(client).await.map_err(|error| {
             let error = error.last_try();
             match error {

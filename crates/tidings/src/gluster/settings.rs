@@ -109,31 +109,23 @@ pub async fn get(client: &Client, args: &GetArgs) -> Result<String, Failure> {
     }
     let settings = current(client).await?;
     let health = health(client).await.context("cannot get the status")?;
-    let values = [
+    // The port is a setting of each agent; this is the one of the agent behind `client`.
+    let port = health.gluster.and_then(|it| port(it.udp.first()?));
+    let mut values = vec![
         (LOG_LEVEL, json!(settings.log_level)),
-        // The port is a setting of each agent; this is the one of the agent behind `client`.
-        (
-            PORT,
-            json!(health.gluster.and_then(|it| port(it.udp.first()?))),
-        ),
+        (PORT, json!(port)),
         (DISABLE_EVENTS_LOG, json!(settings.disable_events_log)),
     ];
-    let values = values.into_iter();
-    let values: Vec<(&str, Value)> = values
-        .filter(|(name, _)| wanted.is_none_or(|wanted| wanted == *name))
-        .collect();
+    values.retain(|(name, _)| wanted.is_none_or(|wanted| wanted == *name));
+
+    let values = values.iter();
     if args.output.is_json() {
-        let values = values.iter();
-        let pairs: Vec<String> = values
-            .map(|(name, value)| format!("\"{name}\": {value}"))
-            .collect();
-        return Ok(json_envelope(&format!("{{{}}}", pairs.join(", ")), ""));
+        let pairs = values.map(|(name, value)| format!("\"{name}\": {value}"));
+        let pairs = pairs.collect::<Vec<_>>().join(", ");
+        return Ok(json_envelope(&format!("{{{pairs}}}"), ""));
     }
-    let values = values.into_iter();
-    let values: Vec<(&str, String)> = values
-        .map(|(name, value)| (name, python_text(&value)))
-        .collect();
-    Ok(settings_table(&values))
+    let texts = values.map(|(name, value)| (*name, python_text(value)));
+    Ok(settings_table(&texts.collect::<Vec<_>>()))
 }
 
 /// Changes a setting.
@@ -191,10 +183,8 @@ pub async fn disable(client: &Client, args: PatternArgs) -> Result<String, Failu
         disable: args.patterns,
         ..SettingsChange::default()
     };
-    Ok(disabled(
-        &apply(client, &change).await?,
-        args.output.is_json(),
-    ))
+    let settings = apply(client, &change).await?;
+    Ok(disabled(&settings, args.output.is_json()))
 }
 
 /// Records disabled events again. Returns the remaining disabled patterns as text.
@@ -209,10 +199,8 @@ pub async fn enable(client: &Client, args: PatternArgs) -> Result<String, Failur
         enable: args.patterns,
         ..SettingsChange::default()
     };
-    Ok(disabled(
-        &apply(client, &change).await?,
-        args.output.is_json(),
-    ))
+    let settings = apply(client, &change).await?;
+    Ok(disabled(&settings, args.output.is_json()))
 }
 
 fn disabled(settings: &Settings, is_json: bool) -> String {

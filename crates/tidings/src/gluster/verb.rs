@@ -136,13 +136,8 @@ pub struct WebhookArgs {
     secret: Option<String>,
 }
 
-/// The result of a verb that checks the nodes.
-struct CheckResult {
-    check: Check,
-    rows: Vec<NodeStatus>,
-    /// The URLs of all webhooks; only `status` prints them.
-    urls: Option<Vec<String>>,
-}
+/// The output of a verb, and its exit code.
+type Output = (String, ExitCode);
 
 pub async fn run(verb: GlusterVerb, client: Client) -> anyhow::Result<ExitCode> {
     let is_json = verb.is_json();
@@ -158,7 +153,7 @@ pub async fn run(verb: GlusterVerb, client: Client) -> anyhow::Result<ExitCode> 
             return Ok(failure.exit_code());
         }
     };
-    output::print(&text).context("cannot write to standard output")?;
+    output::print(&text)?;
     Ok(code)
 }
 
@@ -180,59 +175,51 @@ impl GlusterVerb {
         }
     }
 
-    /// Runs the verb. Returns its output and its exit code.
-    async fn execute(self, client: &Client) -> Result<(String, ExitCode), Failure> {
+    async fn execute(self, client: &Client) -> Result<Output, Failure> {
         let is_json = self.is_json();
-        let text = match self {
-            Self::ConfigGet(args) => settings::get(client, &args).await?,
-            Self::Disable(args) => settings::disable(client, args).await?,
-            Self::Enable(args) => settings::enable(client, args).await?,
-            Self::Limit(args) => settings::limit(client, args).await?,
-            Self::Tag(args) => settings::tag(client, args).await?,
+        let success = |text| Ok((text, ExitCode::SUCCESS));
+        let (check, rows) = match self {
+            Self::Status(_) => return success(status(client, is_json).await?),
+            Self::ConfigGet(args) => return success(settings::get(client, &args).await?),
+            Self::Disable(args) => return success(settings::disable(client, args).await?),
+            Self::Enable(args) => return success(settings::enable(client, args).await?),
+            Self::Limit(args) => return success(settings::limit(client, args).await?),
+            Self::Tag(args) => return success(settings::tag(client, args).await?),
+            Self::Start(_) => change_listeners(client, ListenerAction::Start).await?,
+            Self::Stop(_) => change_listeners(client, ListenerAction::Stop).await?,
+            Self::Restart(_) => change_listeners(client, ListenerAction::Restart).await?,
+            Self::WebhookTest(args) => (Check::Webhook, test_webhook(client, &args).await?),
+            Self::Reload(_) => (Check::Reload, check_replication(client).await?),
             verb => {
-                let result = verb.check(client).await?;
-                let code = result.check.exit_code(&result.rows);
-                return Ok((result.text(is_json), code));
+                verb.change(client).await?;
+                (Check::Sync, check_replication(client).await?)
             }
         };
-        Ok((text, ExitCode::SUCCESS))
+        Ok(check_output(check, &rows, is_json))
     }
 
-    /// Runs a verb that ends with a check of the nodes.
-    async fn check(self, client: &Client) -> Result<CheckResult, Failure> {
+    /// Runs a verb that ends like `sync`, which itself changes nothing.
+    async fn change(self, client: &Client) -> Result<(), Failure> {
         match self {
-            Self::Status(_) => return status(client).await,
-            Self::Reload(_) => return check_replication(client, Check::Reload).await,
-            Self::Start(_) => return change_listeners(client, ListenerAction::Start).await,
-            Self::Stop(_) => return change_listeners(client, ListenerAction::Stop).await,
-            Self::Restart(_) => return change_listeners(client, ListenerAction::Restart).await,
             Self::WebhookAdd(args) => add_webhook(client, &args).await?,
             Self::WebhookMod(args) => {
                 let url = &args.webhook.url;
-                let name = find_webhook(client, url)
-                    .await?
-                    .ok_or(Failure::UnknownWebhook)?;
+                let name = find_webhook(client, url).await?;
+                let name = name.ok_or(Failure::UnknownWebhook)?;
                 let changed = client.set_webhook(&name, &args.change(), false).await;
                 changed.with_context(|| format!("cannot change {url}"))?;
             }
             Self::WebhookDel(UrlArgs { url, .. }) => {
-                let name = find_webhook(client, &url)
-                    .await?
-                    .ok_or(Failure::UnknownWebhook)?;
+                let name = find_webhook(client, &url).await?;
+                let name = name.ok_or(Failure::UnknownWebhook)?;
                 let removed = client.delete_webhook(&name).await;
                 removed.with_context(|| format!("cannot remove {url}"))?;
             }
-            Self::WebhookTest(args) => return test_webhook(client, &args).await,
             Self::ConfigSet(args) => settings::set(client, &args).await?,
             Self::ConfigReset(args) => settings::reset(client, &args).await?,
-            Self::Sync(_)
-            | Self::ConfigGet(_)
-            | Self::Disable(_)
-            | Self::Enable(_)
-            | Self::Limit(_)
-            | Self::Tag(_) => {}
+            _ => {}
         }
-        check_replication(client, Check::Sync).await
+        Ok(())
     }
 }
 
@@ -283,7 +270,7 @@ async fn add_webhook(client: &Client, args: &WebhookArgs) -> Result<(), Failure>
     Err(anyhow!("too many webhooks have a name like {first_name}; choose one with: tidings webhook add URL --name NAME").into())
 }
 
-async fn test_webhook(client: &Client, args: &WebhookArgs) -> Result<CheckResult, Failure> {
+async fn test_webhook(client: &Client, args: &WebhookArgs) -> Result<Vec<NodeStatus>, Failure> {
     let url = &args.webhook.url;
     let (name, change) = match find_webhook(client, url).await? {
         Some(name) => (name, args.change()),
@@ -299,7 +286,7 @@ async fn test_webhook(client: &Client, args: &WebhookArgs) -> Result<CheckResult
     let tests = nodes
         .iter()
         .map(|node| node.check_webhook(&name, change.as_ref()));
-    Ok(CheckResult::new(Check::Webhook, join_all(tests).await))
+    Ok(join_all(tests).await)
 }
 
 /// The name of the webhook with this URL.
@@ -311,24 +298,23 @@ async fn find_webhook(client: &Client, url: &str) -> anyhow::Result<Option<Strin
     }
 }
 
-async fn status(client: &Client) -> Result<CheckResult, Failure> {
-    let webhooks = client.list_webhooks().await;
-    let webhooks = webhooks.context("cannot list the webhooks")?;
-    let urls = webhooks
-        .webhooks
-        .iter()
-        .map(|it| it.summary.url.clone())
-        .collect();
+async fn status(client: &Client, is_json: bool) -> Result<String, Failure> {
+    let list = client.list_webhooks().await;
+    let list = list.context("cannot list the webhooks")?;
+    let urls: Vec<&str> = list.webhooks.iter().map(|it| &*it.summary.url).collect();
     let nodes = Node::all(client).await?;
     let rows = join_all(nodes.iter().map(Node::check_events)).await;
-    Ok(CheckResult {
-        urls: Some(urls),
-        ..CheckResult::new(Check::Daemon, rows)
+    Ok(match is_json {
+        true => json_envelope(&status_json(&urls, &rows), ""),
+        false => status_text(&urls, &rows),
     })
 }
 
 /// Starts, stops or restarts the listeners on all nodes, and waits until they have done so.
-async fn change_listeners(client: &Client, action: ListenerAction) -> Result<CheckResult, Failure> {
+async fn change_listeners(
+    client: &Client,
+    action: ListenerAction,
+) -> Result<(Check, Vec<NodeStatus>), Failure> {
     let restarts = settings::change_listeners(client, action).await?;
     let nodes = Node::all(client).await?;
     let is_on = action != ListenerAction::Stop;
@@ -340,31 +326,18 @@ async fn change_listeners(client: &Client, action: ListenerAction) -> Result<Che
         let sentence = "no node receives GlusterFS's events; start agents with --gluster-udp";
         return Err(anyhow!(sentence).into());
     }
-    Ok(CheckResult::new(Check::Listening, rows))
+    Ok((Check::Listening, rows))
 }
 
-async fn check_replication(client: &Client, check: Check) -> Result<CheckResult, Failure> {
-    let nodes = Node::servers(client).await?;
-    Ok(CheckResult::new(check, check_sync(&nodes).await))
+async fn check_replication(client: &Client) -> Result<Vec<NodeStatus>, Failure> {
+    Ok(check_sync(&Node::servers(client).await?).await)
 }
 
-impl CheckResult {
-    fn new(check: Check, rows: Vec<NodeStatus>) -> CheckResult {
-        CheckResult {
-            check,
-            rows,
-            urls: None,
-        }
-    }
-
-    fn text(&self, is_json: bool) -> String {
-        let urls = self.urls.as_ref();
-        let urls: Option<Vec<&str>> = urls.map(|urls| urls.iter().map(String::as_str).collect());
-        match (urls, is_json) {
-            (Some(urls), true) => json_envelope(&status_json(&urls, &self.rows), ""),
-            (Some(urls), false) => status_text(&urls, &self.rows),
-            (None, true) => json_envelope(&self.check.json(&self.rows), ""),
-            (None, false) => self.check.table(&self.rows),
-        }
-    }
+/// The output of a verb that checks the nodes.
+fn check_output(check: Check, rows: &[NodeStatus], is_json: bool) -> Output {
+    let text = match is_json {
+        true => json_envelope(&check.json(rows), ""),
+        false => check.table(rows),
+    };
+    (text, check.exit_code(rows))
 }

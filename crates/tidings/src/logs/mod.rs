@@ -18,6 +18,7 @@ use tidings_event::Timestamp;
 use tidings_logs::{Collector, CollectorStatus, Config, LogLevel, Sidecar};
 use tokio::task::LocalSet;
 
+use crate::process::exit_code::exit_code;
 use crate::process::interrupt::Interrupt;
 use crate::terminal::output::{self, Format, OutputArgs};
 use crate::terminal::printable::printable;
@@ -121,7 +122,8 @@ pub async fn run(verb: LogsVerb) -> anyhow::Result<ExitCode> {
             let plan = collector(config)?.plan().await?;
             let changed = render::changed_files(&out, &plan);
             let response = json!({ "changes": changed, "problems": plan.problems });
-            output::print_response(&response, args.output, |_, _| render::changes(&changed))?;
+            args.output
+                .print(&response, |_| render::changes(&changed))?;
         }
         LogsVerb::Status(args) => return status(args),
         LogsVerb::Import(args) => {
@@ -132,7 +134,7 @@ pub async fn run(verb: LogsVerb) -> anyhow::Result<ExitCode> {
                 .with_context(|| format!("{path} is not a configuration of nomad-vector-logger"))?;
             let text = render::imported(&imported)?;
             let response = json!({ "logs": imported.config, "remarks": imported.remarks });
-            output::print_response(&response, args.output, |_, _| text)?;
+            args.output.print(&response, |_| text)?;
         }
     }
     Ok(ExitCode::SUCCESS)
@@ -151,7 +153,7 @@ fn status(args: StatusArgs) -> anyhow::Result<ExitCode> {
     })?;
     let now = Timestamp::from(SystemTime::now()).as_unix_millis();
     let problem = status.problem(now);
-    output::print(&match args.output.format {
+    output::write(&match args.output.format {
         Format::Json => {
             let mut json = serde_json::to_value(&status)?;
             json["healthy"] = problem.is_none().into();
@@ -160,10 +162,7 @@ fn status(args: StatusArgs) -> anyhow::Result<ExitCode> {
         }
         Format::Text => render::status(&status, now),
     })?;
-    Ok(match problem {
-        None => ExitCode::SUCCESS,
-        Some(_) => ExitCode::FAILURE,
-    })
+    Ok(exit_code(problem.is_none()))
 }
 
 async fn collect(args: &RunArgs) -> anyhow::Result<()> {
@@ -219,7 +218,7 @@ async fn generate(args: &GenerateArgs) -> anyhow::Result<()> {
         .map(|(name, bytes)| (name, String::from_utf8_lossy(bytes)))
         .collect();
     let response = json!({ "files": files, "problems": plan.problems });
-    output::print_response(&response, args.output, |_, _| match args.dry_run {
+    args.output.print(&response, |_| match args.dry_run {
         true => render::files(&plan.files),
         false => String::new(),
     })

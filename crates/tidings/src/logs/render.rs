@@ -11,7 +11,7 @@ use tidings_logs::{CollectorStatus, FileChange, Imported, LastLinesStatus, Plan}
 
 use crate::terminal::output::pluralize;
 use crate::terminal::printable::printable;
-use crate::terminal::table::table;
+use crate::terminal::table::Table;
 
 /// The contents of the files; several files have their names as headings.
 pub fn files<'a>(files: impl IntoIterator<Item = (&'a String, &'a Vec<u8>)>) -> String {
@@ -60,14 +60,9 @@ pub fn changes(changed: &[ChangedFile]) -> String {
         return "no changes\n".to_owned();
     }
     let mut text = String::new();
-    for ChangedFile {
-        file,
-        removed,
-        added,
-    } in changed
-    {
-        let _ = writeln!(text, "{}", file.display());
-        for (sign, components) in [('-', removed), ('+', added)] {
+    for it in changed {
+        let _ = writeln!(text, "{}", it.file.display());
+        for (sign, components) in [('-', &it.removed), ('+', &it.added)] {
             for line in components.iter().flat_map(|component| component.lines()) {
                 let _ = writeln!(text, "{sign} {}", printable(line));
             }
@@ -117,24 +112,11 @@ pub fn status(status: &CollectorStatus, now: u64) -> String {
     if let Some(status) = &status.last_lines {
         text.push_str(&last_lines(status));
     }
-    if !status.retained.is_empty() {
-        let row = |task: &tidings_logs::RetainedAllocation| {
-            vec![
-                printable(&task.job).into_owned(),
-                printable(&task.alloc_id).into_owned(),
-                task.reason.replace('_', " "),
-            ]
-        };
-        let finished = status.retained.iter().filter(|task| task.reason != "lives");
-        let rows: Vec<_> = finished.map(row).collect();
-        if !rows.is_empty() {
-            text.push('\n');
-            text.push_str(&table(
-                &["FINISHED JOB", "ALLOCATION", "KEPT BECAUSE"],
-                &rows,
-            ));
-        }
-    }
+    text += &Table::of(status.retained.iter().filter(|it| it.reason != "lives"))
+        .column("FINISHED JOB", |it| &it.job)
+        .column("ALLOCATION", |it| &it.alloc_id)
+        .column("KEPT BECAUSE", |it| it.reason.replace('_', " "))
+        .render_paragraph();
     for problem in &status.job_problems {
         let _ = writeln!(text, "\n{}", printable(problem));
     }
@@ -184,29 +166,16 @@ fn shipping(direct: &ShipperStatus) -> String {
             let _ = writeln!(text, "{name:12} {}", printable(error));
         }
     }
-    let row = |gap: &tidings_logs::Gap| {
-        let source = &gap.source;
-        let until = Timestamp::from(UNIX_EPOCH + Duration::from_millis(gap.loss.to));
-        let alloc_id = source.alloc_id.get(..8).unwrap_or(&source.alloc_id);
-        let stream = format!("{}.{}", source.task, source.stream);
-        let cells = [
-            &until.to_string(),
-            &*source.job,
-            alloc_id,
-            &stream,
-            &gap.loss.message(),
-        ];
-        cells.map(|cell| printable(cell).into_owned()).to_vec()
-    };
-    let rows: Vec<_> = direct.gaps.iter().map(row).collect();
-    if !rows.is_empty() {
-        text.push('\n');
-        text.push_str(&table(
-            &["LOST UNTIL", "JOB", "ALLOCATION", "STREAM", "CAUSE"],
-            &rows,
-        ));
-    }
-    text
+    let time = |millis| Timestamp::from(UNIX_EPOCH + Duration::from_millis(millis));
+    text + &Table::of(direct.gaps.iter().map(|gap| (&gap.source, &gap.loss)))
+        .column("LOST UNTIL", |(_, loss)| time(loss.to))
+        .column("JOB", |(it, _)| &it.job)
+        .column("ALLOCATION", |(it, _)| {
+            it.alloc_id.get(..8).unwrap_or(&it.alloc_id)
+        })
+        .column("STREAM", |(it, _)| format!("{}.{}", it.task, it.stream))
+        .column("CAUSE", |(_, loss)| loss.message())
+        .render_paragraph()
 }
 
 /// The configuration, with remarks on the conversion as comments.

@@ -9,6 +9,7 @@ use tidings_agent::{Config, Layers};
 use tidings_archive::Bucket;
 
 use crate::failure::UsageError;
+use crate::options::config_layers::config_layers;
 
 /// Where the archive is.
 #[derive(Args, Debug)]
@@ -47,15 +48,8 @@ pub fn configured_bucket(paths: &[PathBuf]) -> anyhow::Result<Option<Arc<dyn Buc
 
 /// The configuration in these files and in the environment.
 fn layers(paths: &[PathBuf]) -> Layers {
-    let layers = paths
-        .iter()
-        .fold(Layers::new(), |layers, path| layers.path(path));
     // The agent may get this as a flag. Without it, [archive] would be refused as part of a relay's configuration.
-    let layers = layers.flag("--server", "server.enabled", "true".to_owned());
-    layers.environment(std::env::vars_os().filter_map(|(name, value)| {
-        // No setting has a name or value that is not UTF-8.
-        Some((name.into_string().ok()?, value.into_string().ok()?))
-    }))
+    config_layers(paths).flag("--server", "server.enabled", "true".to_owned())
 }
 
 fn open_bucket(config: &Config) -> anyhow::Result<Option<Arc<dyn Bucket>>> {

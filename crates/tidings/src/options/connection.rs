@@ -4,7 +4,7 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, bail};
 use clap::Args;
 use tidings_client::{Client, ClientConfig, TlsConfig, Token};
 
@@ -95,19 +95,17 @@ impl Connection {
         let usage = |error: tidings_client::ConfigError| UsageError::new(error.to_string());
         let mut config = ClientConfig::from_env().map_err(usage)?;
         if !self.addr.is_empty() {
-            let given = self
-                .addr
-                .iter()
-                .map(|text| ClientConfig::parse_addresses(text));
-            let given: Result<Vec<_>, _> = given.collect();
-            config.addresses = given.map_err(usage)?.concat();
+            config.addresses =
+                ClientConfig::parse_addresses(&self.addr.join(",")).map_err(usage)?;
         }
         match (&self.token, &self.token_file) {
             (None, None) => {}
             (Some(token), None) => config.token = Some(Token::new(token.clone()).map_err(usage)?),
             (None, Some(file)) => config.token = Some(Token::from_file(file).map_err(usage)?),
             (Some(_), Some(_)) => {
-                return Err(UsageError::new("use either --token-file or --token, not both").into());
+                bail!(UsageError::new(
+                    "use either --token-file or --token, not both"
+                ));
             }
         }
         if self.namespace.is_some() {
@@ -120,7 +118,9 @@ impl Connection {
     /// selected, and none answers at the default address.
     pub async fn serf_rpc_address(&self) -> anyhow::Result<Option<String>> {
         if self.namespace.is_some() {
-            return Err(UsageError::new("a pool has no namespaces: omit --namespace").into());
+            bail!(UsageError::new(
+                "a pool has no namespaces: omit --namespace"
+            ));
         }
         let client = self.client()?;
         let is_selected = !self.addr.is_empty()
@@ -130,11 +130,10 @@ impl Connection {
             status => status.context("cannot ask the agent for the address of its Serf RPC")?,
         };
         if status.role.is_none() {
-            return Err(UsageError::new(
+            bail!(UsageError::new(
                 "this token may not see the address of the agent's Serf RPC, which this command uses: name it with \
                  --rpc-addr HOST:PORT, or add the right agents = \"read\" to a policy of the token",
-            )
-            .into());
+            ));
         }
         match reachable_rpc_address(status.serf_rpc_address(), &client.address()) {
             Err(_) if !is_selected => Ok(None),
@@ -171,10 +170,7 @@ impl Connection {
 /// The address at which the Serf RPC of the agent with this HTTP address can be reached.
 fn reachable_rpc_address(rpc: Option<&str>, http: &str) -> Result<String, UsageError> {
     let url = tidings_client::Url::parse(http).ok();
-    let host = url
-        .as_ref()
-        .and_then(|url| url.host_str())
-        .unwrap_or_default();
+    let host = url.as_ref().and_then(|url| url.host_str()).unwrap_or("");
     let is_here = host == "localhost" || is_loopback(host);
     let Some(rpc) = rpc.and_then(|address| address.parse::<SocketAddr>().ok()) else {
         return Err(UsageError::new(format!(

@@ -1,4 +1,4 @@
-//! Reads what a file in TOML or JSON describes.
+//! Reads the definition of a policy or an issuer from a file in TOML or JSON.
 
 use anyhow::Context as _;
 use serde_json::Value;

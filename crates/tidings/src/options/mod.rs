@@ -1,6 +1,7 @@
 //! Options and argument types that several verbs share.
 
 pub mod archive_location;
+pub mod config_layers;
 pub mod connection;
 pub mod description_file;
 pub mod moment;

@@ -51,7 +51,7 @@ impl FromStr for Start {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Start, String> {
-        // The API calls it so for webhooks.
+        // For webhooks, the API calls the snapshot `state`.
         let place = if text == "state" { "snapshot" } else { text };
         if let Ok(from) = place.parse() {
             return Ok(Start::At(from));

@@ -1,7 +1,7 @@
 //! Parses durations on the command line, such as `30s` and `3d`.
 
 /// Parses a duration into milliseconds.
-pub fn parse_millis(text: &str) -> Result<u64, String> {
+pub fn parse_millis(text: &str) -> Result<u64, &'static str> {
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     let (number, unit) = (digits.parse::<u64>(), &text[digits.len()..]);
     let factor = match unit {
@@ -10,14 +10,10 @@ pub fn parse_millis(text: &str) -> Result<u64, String> {
         "m" => 60_000,
         "h" => 3_600_000,
         "d" => 86_400_000,
-        _ => {
-            return Err(
-                "write a number and its unit, such as 500ms, 30s, 5m, 12h or 3d".to_owned(),
-            );
-        }
+        _ => return Err("write a number and its unit, such as 500ms, 30s, 5m, 12h or 3d"),
     };
     let millis = number.ok().and_then(|number| number.checked_mul(factor));
-    millis.ok_or_else(|| "invalid duration: write a number and its unit, such as 30s".to_owned())
+    millis.ok_or("invalid duration: write a number and its unit, such as 30s")
 }
 
 #[cfg(test)]

@@ -36,15 +36,10 @@ pub async fn until_interrupted(
     command: impl Future<Output = anyhow::Result<()>>,
 ) -> anyhow::Result<ExitCode> {
     let mut interrupt = Interrupt::install()?;
-    let result = tokio::select! {
-        result = command => Some(result),
-        () = interrupt.wait() => None,
-    };
-    match result {
-        Some(result) => result.map(|()| ExitCode::SUCCESS),
-        None => {
-            eprintln!("interrupted: the answer is incomplete");
-            Ok(ExitCode::FAILURE)
-        }
+    tokio::select! {
+        result = command => return result.map(|()| ExitCode::SUCCESS),
+        () = interrupt.wait() => {}
     }
+    eprintln!("interrupted: the answer is incomplete");
+    Ok(ExitCode::FAILURE)
 }

@@ -1,5 +1,6 @@
 //! The process itself: its runtime, signals, memory and children.
 
+pub mod exit_code;
 pub mod interrupt;
 #[cfg(target_os = "linux")]
 pub mod orphan_reaper;

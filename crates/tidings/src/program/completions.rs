@@ -1,8 +1,5 @@
 //! `tidings completions`: prints a completion script for a shell.
 
-use std::process::ExitCode;
-
-use anyhow::Context as _;
 use clap::{Args, Command};
 use clap_complete::Shell;
 
@@ -16,9 +13,8 @@ pub struct CompletionsArgs {
     pub shell: Shell,
 }
 
-pub fn run(args: &CompletionsArgs, mut command: Command) -> anyhow::Result<ExitCode> {
+pub fn run(args: &CompletionsArgs, mut command: Command) -> anyhow::Result<()> {
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut command, "tidings", &mut script);
-    output::print(&String::from_utf8_lossy(&script)).context("cannot write to standard output")?;
-    Ok(ExitCode::SUCCESS)
+    output::print(&String::from_utf8_lossy(&script))
 }

@@ -1,7 +1,6 @@
 //! `tidings man`: prints or writes the manual pages.
 
 use std::path::PathBuf;
-use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::{Args, Command};
@@ -16,7 +15,7 @@ pub struct ManArgs {
     pub out: Option<PathBuf>,
 }
 
-pub fn run(args: &ManArgs, command: Command) -> anyhow::Result<ExitCode> {
+pub fn run(args: &ManArgs, command: Command) -> anyhow::Result<()> {
     match &args.out {
         Some(directory) => {
             let failed = || format!("cannot write the manual pages to {}", directory.display());
@@ -28,9 +27,8 @@ pub fn run(args: &ManArgs, command: Command) -> anyhow::Result<ExitCode> {
             clap_mangen::Man::new(command)
                 .render(&mut page)
                 .context("cannot generate the manual page")?;
-            output::print(&String::from_utf8_lossy(&page))
-                .context("cannot write to standard output")?;
+            output::print(&String::from_utf8_lossy(&page))?;
         }
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }

@@ -1,15 +1,12 @@
 //! `tidings version`: prints the version of this program.
 
-use std::process::ExitCode;
-
 use serde_json::json;
 
-use crate::terminal::output::{self, OutputArgs};
+use crate::terminal::output::OutputArgs;
 
-pub fn run(output: OutputArgs) -> anyhow::Result<ExitCode> {
+pub fn run(output: OutputArgs) -> anyhow::Result<()> {
     let version = env!("CARGO_PKG_VERSION");
-    output::print_response(&json!({ "Version": version }), output, |_, _| {
+    output.print(&json!({ "Version": version }), |_| {
         format!("tidings {version}\n")
-    })?;
-    Ok(ExitCode::SUCCESS)
+    })
 }

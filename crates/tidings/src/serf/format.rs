@@ -29,10 +29,9 @@ impl FormatArgs {
 
 /// Prints the result of a successful verb.
 pub fn print_result(is_json: bool, value: &Value, text: &str) -> anyhow::Result<ExitCode> {
-    print_line(if is_json {
-        value.to_string()
-    } else {
-        text.to_owned()
-    })?;
+    match is_json {
+        true => print_line(value.to_string())?,
+        false => print_line(text)?,
+    }
     Ok(ExitCode::SUCCESS)
 }

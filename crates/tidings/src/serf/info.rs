@@ -7,11 +7,10 @@ use std::process::ExitCode;
 use anyhow::Context as _;
 use clap::Args;
 use serde::Serialize;
-use tidings_gossip::Name;
 
 use crate::serf::format::FormatArgs;
 use crate::serf::rpc::{FailedAction, RpcArgs};
-use crate::serf::text::{Printable, foreign, print_line};
+use crate::serf::text::{Printable, foreign, print_line, texts};
 
 /// The arguments of `info`.
 #[derive(Args, Debug)]
@@ -24,20 +23,12 @@ pub struct InfoArgs {
 
 pub async fn run(args: InfoArgs) -> anyhow::Result<ExitCode> {
     let client = args.rpc.connect().await?;
-    let facts = client
-        .stats()
-        .await
-        .context(FailedAction("querying agent"))?;
-    let texts = |section: BTreeMap<Name, Name>| {
-        let fact = |(key, value): (Name, Name)| (key.to_string(), value.to_string());
-        section.into_iter().map(fact).collect()
-    };
-    let sections = facts.into_iter();
-    let facts = Facts(
-        sections
-            .map(|(name, section)| (name.to_string(), texts(section)))
-            .collect(),
-    );
+    let sections = client.stats().await;
+    let sections = sections.context(FailedAction("querying agent"))?;
+    let sections = sections
+        .iter()
+        .map(|(name, it)| (name.to_string(), texts(it)));
+    let facts = Facts(sections.collect());
     print_line(facts.in_format(&args.format.format)?)?;
     Ok(ExitCode::SUCCESS)
 }

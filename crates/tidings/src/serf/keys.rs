@@ -1,6 +1,5 @@
 //! `keys` and `keygen`: manage the encryption keys of a pool.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::File;
 use std::io::Read as _;
@@ -12,11 +11,11 @@ use base64::prelude::BASE64_STANDARD;
 use clap::{ArgGroup, Args};
 use serde_json::{Value, json};
 use tidings_gossip::Name;
-use tidings_serf_rpc::{Client, KeysResult};
+use tidings_serf_rpc::{Client, ClientError, KeysResult};
 
 use crate::serf::format::{FormatArgs, print_result};
 use crate::serf::rpc::{FailedAction, RpcArgs};
-use crate::serf::text::{columns, foreign, print_line};
+use crate::serf::text::{columns, foreign, print_line, texts};
 
 /// Length of a new key. Serf also accepts 16 and 24 bytes.
 const KEY_BYTES: usize = 32;
@@ -79,49 +78,46 @@ pub async fn run(args: KeysArgs) -> anyhow::Result<ExitCode> {
     if is_json {
         return run_for_programs(args, &client).await;
     }
-    if let Some(key) = args.install {
-        print_line("==> Installing key on all members...")?;
-        let answer = client.install_key(key.into()).await;
-        check_failures(
-            &answer.context(FailedAction("installing key"))?,
-            "Error installing key",
-        )?;
-        print_line("==> Successfully installed key!")?;
-    } else if let Some(key) = args.use_key {
-        print_line("==> Changing primary key on all members...")?;
-        let answer = client.use_key(key.into()).await;
-        let answer = answer.context(FailedAction("changing primary key"))?;
-        check_failures(&answer, "Error changing primary key")?;
-        print_line("==> Successfully changed primary key!")?;
-    } else if let Some(key) = args.remove {
-        print_line("==> Removing key on all members...")?;
-        let answer = client.remove_key(key.into()).await;
-        check_failures(
-            &answer.context(FailedAction("removing key"))?,
-            "Error removing key",
-        )?;
-        print_line("==> Successfully removed key!")?;
-    } else {
-        print_line("==> Asking all members for installed keys...")?;
-        let answer = client
-            .list_keys()
-            .await
-            .context("Failed to gather member keys")?;
-        check_failures(&answer, "Failed to gather member keys")?;
-        print_line("==> Keys gathered, listing cluster keys...\n")?;
-        print_line(list(&answer))?;
-    }
+    let (started, action, done) = match (&args.install, &args.use_key, &args.remove) {
+        (Some(_), _, _) => ("Installing key", "installing key", "installed key"),
+        (_, Some(_), _) => (
+            "Changing primary key",
+            "changing primary key",
+            "changed primary key",
+        ),
+        (_, _, Some(_)) => ("Removing key", "removing key", "removed key"),
+        (None, None, None) => return list_keys(&client).await,
+    };
+    print_line(format!("==> {started} on all members..."))?;
+    let answer = send(args, &client).await.context(FailedAction(action))?;
+    check_failures(&answer, &format!("Error {action}"))?;
+    print_line(format!("==> Successfully {done}!"))?;
     Ok(ExitCode::SUCCESS)
 }
 
-/// Prints the combined responses of the members as JSON, and nothing before.
-async fn run_for_programs(args: KeysArgs, client: &Client) -> anyhow::Result<ExitCode> {
-    let answer = match (args.install, args.use_key, args.remove) {
+async fn list_keys(client: &Client) -> anyhow::Result<ExitCode> {
+    const FAILED: &str = "Failed to gather member keys";
+    print_line("==> Asking all members for installed keys...")?;
+    let answer = client.list_keys().await.context(FAILED)?;
+    check_failures(&answer, FAILED)?;
+    print_line("==> Keys gathered, listing cluster keys...\n")?;
+    print_line(list(&answer))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Sends the request that the options select.
+async fn send(args: KeysArgs, client: &Client) -> Result<KeysResult, ClientError> {
+    match (args.install, args.use_key, args.remove) {
         (Some(key), _, _) => client.install_key(key.into()).await,
         (_, Some(key), _) => client.use_key(key.into()).await,
         (_, _, Some(key)) => client.remove_key(key.into()).await,
         (None, None, None) => client.list_keys().await,
-    };
+    }
+}
+
+/// Prints the combined responses of the members as JSON, and nothing before.
+async fn run_for_programs(args: KeysArgs, client: &Client) -> anyhow::Result<ExitCode> {
+    let answer = send(args, client).await;
     let answer = answer.context(FailedAction("managing keys"))?;
     print_line(report(&answer).to_string())?;
     match answer.failure {
@@ -136,15 +132,11 @@ fn report(answer: &KeysResult) -> Value {
     let keys: Vec<Value> = keys
         .map(|(key, count)| json!({ "Key": key.to_string(), "Members": count }))
         .collect();
-    let messages = report.messages.iter();
-    let messages: BTreeMap<String, String> = messages
-        .map(|(member, message)| (member.to_string(), message.to_string()))
-        .collect();
     json!({
         "Members": report.nodes,
         "Responses": report.responses,
         "Failed": report.errors,
-        "Messages": messages,
+        "Messages": texts(&report.messages),
         "Keys": keys,
     })
 }

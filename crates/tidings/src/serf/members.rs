@@ -12,7 +12,7 @@ use tidings_serf_rpc::wire::{Member, MemberFilter};
 use crate::serf::format::FormatArgs;
 use crate::serf::rpc::{FailedAction, RpcArgs};
 use crate::serf::tags::parse_tags;
-use crate::serf::text::{Printable, columns, foreign, print_line};
+use crate::serf::text::{Printable, columns, foreign, print_line, texts};
 
 /// The arguments of `members`.
 #[derive(Args, Debug)]
@@ -89,8 +89,6 @@ struct Protocol {
 impl From<&Member> for MemberRow {
     fn from(member: &Member) -> MemberRow {
         let port = member.port;
-        let tags = &member.tags.0;
-        let tag = |(key, value): (&_, &_)| (ToString::to_string(key), ToString::to_string(value));
         MemberRow {
             name: member.name.to_string(),
             addr: match member.addr {
@@ -98,7 +96,7 @@ impl From<&Member> for MemberRow {
                 None => format!(":{port}"),
             },
             port,
-            tags: tags.iter().map(tag).collect(),
+            tags: texts(&member.tags.0),
             status: member.status.to_string(),
             protocol: Protocol {
                 max: member.versions.delegate_max,

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::io::Read as _;
 use std::os::unix::ffi::OsStringExt as _;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, bail};
 use bytes::Bytes;
 use clap::Args;
 
@@ -38,10 +38,9 @@ impl PayloadArg {
             .read_to_end(&mut read)
             .context("cannot read the payload from standard input")?;
         if read.len() > PAYLOAD_BYTES_MAX {
-            return Err(UsageError::new(format!(
+            bail!(UsageError::new(format!(
                 "the payload from standard input exceeds the limit of {PAYLOAD_BYTES_MAX} bytes; store it elsewhere, and send a reference to it"
-            ))
-            .into());
+            )));
         }
         self.payload = Some(OsString::from_vec(read));
         Ok(())

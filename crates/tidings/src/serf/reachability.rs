@@ -12,6 +12,7 @@ use tidings_gossip::Name;
 use tidings_serf_rpc::wire::{QueryRecord, QueryRequest};
 use tidings_serf_rpc::{Client, Records};
 
+use crate::process::exit_code::exit_code;
 use crate::serf::format::FormatArgs;
 use crate::serf::rpc::{FailedAction, RpcArgs};
 use crate::serf::text::{foreign_bytes, print_line};
@@ -47,10 +48,8 @@ pub async fn run(args: ReachabilityArgs) -> anyhow::Result<ExitCode> {
         (false, true) => Progress::All,
     };
     let client = args.rpc.connect().await?;
-    let members = client
-        .members()
-        .await
-        .context(FailedAction("getting members"))?;
+    let members = client.members().await;
+    let members = members.context(FailedAction("getting members"))?;
     let alive = members
         .iter()
         .filter(|member| member.status.as_ref() == b"alive");
@@ -73,7 +72,7 @@ pub async fn run(args: ReachabilityArgs) -> anyhow::Result<ExitCode> {
     if is_json {
         print_line(result_json(members.len(), &alive, &acks).to_string())?;
         let is_complete = acks.count == alive.len() && acks.duplicates.is_empty();
-        return Ok(ExitCode::from(u8::from(!is_complete)));
+        return Ok(exit_code(is_complete));
     }
     report_result(&alive, &acks)
 }
@@ -103,6 +102,7 @@ async fn ping(client: &Client) -> Result<Records<QueryRecord>, tidings_serf_rpc:
 }
 
 /// The members that responded, and the number of responses including duplicates.
+#[derive(Default)]
 struct Acks {
     from: BTreeSet<Name>,
     count: usize,
@@ -116,12 +116,7 @@ async fn collect_acks(
     progress: Progress,
 ) -> anyhow::Result<Acks> {
     let start = Instant::now();
-    let mut acks = Acks {
-        from: BTreeSet::new(),
-        count: 0,
-        duplicates: BTreeSet::new(),
-        last_after: Duration::ZERO,
-    };
+    let mut acks = Acks::default();
     while let Some(QueryRecord::Ack { from }) = records.next().await.transpose()?
         && !from.is_empty()
     {
@@ -157,7 +152,7 @@ fn report_result(alive: &BTreeSet<Name>, acks: &Acks) -> anyhow::Result<ExitCode
     let (sentence, others, reason) = match acks.count.cmp(&alive.len()) {
         std::cmp::Ordering::Equal => {
             print_line("Successfully contacted all live nodes")?;
-            return Ok(ExitCode::from(u8::from(has_duplicates)));
+            return Ok(exit_code(!has_duplicates));
         }
         std::cmp::Ordering::Greater => (
             "Received more acks than live nodes! Acks from non-live nodes:",

@@ -81,23 +81,14 @@ impl RpcArgs {
 }
 
 fn option_or_env(option: Option<&String>, variable: &str) -> Option<String> {
-    let from_env = || {
-        std::env::var(variable)
-            .ok()
-            .filter(|value| !value.is_empty())
-    };
-    option.cloned().or_else(from_env)
+    let from_env = std::env::var(variable).ok().filter(|it| !it.is_empty());
+    option.cloned().or(from_env)
 }
 
 /// The action that failed, as error context. The command `serf` prefixes it with `Error `.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error("{0}")]
 pub struct FailedAction(pub &'static str);
-
-impl fmt::Display for FailedAction {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(self.0)
-    }
-}
 
 #[cfg(test)]
 mod tests {

@@ -11,6 +11,7 @@ use tidings_gossip::Name;
 
 use crate::serf::format::{FormatArgs, print_result};
 use crate::serf::rpc::{FailedAction, RpcArgs};
+use crate::serf::text::texts;
 
 /// The arguments of `tags`.
 #[derive(Args, Debug)]
@@ -32,11 +33,7 @@ pub async fn run(args: TagsArgs) -> anyhow::Result<ExitCode> {
     let is_json = args.format.is_json()?;
     let client = args.rpc.connect().await?;
     let set = parse_tags(&args.set)?;
-    let texts: BTreeMap<String, String> = set
-        .iter()
-        .map(|(key, value)| (key.to_string(), value.to_string()))
-        .collect();
-    let result = json!({ "Set": texts, "Deleted": args.delete });
+    let result = json!({ "Set": texts(&set), "Deleted": args.delete });
     let delete = args.delete.into_iter().map(Into::into).collect();
     client
         .change_tags(set, delete)

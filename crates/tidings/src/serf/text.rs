@@ -1,11 +1,13 @@
 //! Prints text in the formats of Serf's command.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::io::{self, IsTerminal as _, Write as _};
 
 use anyhow::bail;
 use serde::Serialize;
+use tidings_gossip::Name;
 
 use crate::terminal::printable::printable;
 
@@ -63,6 +65,14 @@ fn printable_text(text: &str) -> String {
         escaped.push_str(&piece[line.len()..]);
     }
     escaped
+}
+
+/// Names and their values as text.
+pub fn texts<'a>(
+    pairs: impl IntoIterator<Item = (&'a Name, &'a Name)>,
+) -> BTreeMap<String, String> {
+    let text = |(key, value): (&Name, &Name)| (key.to_string(), value.to_string());
+    pairs.into_iter().map(text).collect()
 }
 
 /// Aligns the cells of rows in columns, two spaces apart.

@@ -1,8 +1,5 @@
 //! `tidings counter`: counters of events, which Prometheus reads from `/v1/metrics`.
 
-use std::fmt::Write as _;
-use std::process::ExitCode;
-
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use tidings_api_types::counters::{Counter, CounterDefinition, CounterGroup, CounterList};
@@ -12,8 +9,8 @@ use tidings_event::{DEFAULT_NAMESPACE, GroupField, Severity};
 use crate::failure::UsageError;
 use crate::terminal::local_time;
 use crate::terminal::output::{self, OutputArgs, format_number};
-use crate::terminal::printable::printable;
-use crate::terminal::table::{printable_row, table};
+use crate::terminal::printable::escaped;
+use crate::terminal::table::{Table, described, non_empty, or_dash, table, warnings};
 
 /// Verbs for counters.
 #[derive(Debug, Subcommand)]
@@ -90,35 +87,33 @@ pub struct NameArgs {
     output: OutputArgs,
 }
 
-pub async fn run(verb: CounterVerb, client: Client) -> anyhow::Result<ExitCode> {
+pub async fn run(verb: CounterVerb, client: Client) -> anyhow::Result<()> {
     match verb {
         CounterVerb::Add(args) => {
             let (name, definition) = (&args.name, definition(&args, &client)?);
             let added = client.set_counter(name, &definition, !args.replace).await;
             let added = added.with_context(|| format!("cannot add the counter {name}"))?;
-            output::print_warning(added.json());
-            output::print_response(&added, args.output, |counter, _| render(counter))?;
+            output::print_warning(added.warning.as_deref());
+            args.output.print(&added, |_| render(&added))?;
         }
         CounterVerb::Get(NameArgs { name, output }) => {
             let counter = client.get_counter(&name).await;
             let counter = counter.with_context(|| format!("cannot read the counter {name}"))?;
-            output::print_warning(counter.json());
-            output::print_response(&counter, output, |counter, _| render(counter))?;
+            output::print_warning(counter.warning.as_deref());
+            output.print(&counter, |_| render(&counter))?;
         }
         CounterVerb::List(output) => {
             let counters = client.list_counters().await;
             let counters = counters.context("cannot list the counters")?;
-            output::print_response(&counters, output, |counters, _| render_list(counters))?;
+            output.print(&counters, |_| render_list(&counters))?;
         }
         CounterVerb::Rm(NameArgs { name, output }) => {
             let removed = client.delete_counter(&name).await;
             let removed = removed.with_context(|| format!("cannot remove the counter {name}"))?;
-            output::print_response(&removed, output, |_, _| {
-                format!("removed the counter {}\n", printable(&name))
-            })?;
+            output.print_line(&removed, &format!("removed the counter {name}"))?;
         }
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
 fn definition(args: &AddArgs, client: &Client) -> anyhow::Result<CounterDefinition> {
@@ -156,8 +151,8 @@ fn render(counter: &Counter) -> String {
         accessor => accessor.to_owned(),
     };
     let overflow = numbers.map(|it| it.overflow).filter(|events| *events > 0);
-    let mut shown = format!("{}\n", printable(&counter.name));
-    for (label, value) in [
+    let overflow = overflow.map(format_number).unwrap_or_default();
+    let fields = [
         ("topics", topics),
         ("namespace", definition.namespace.clone()),
         ("filter", definition.filter.clone().unwrap_or_default()),
@@ -166,81 +161,46 @@ fn render(counter: &Counter) -> String {
         ("by", definition.by.join(", ")),
         ("once per", definition.once_per.clone().unwrap_or_default()),
         ("owner", owner),
-        ("events", count(numbers.map(|it| it.count))),
-        (
-            "in no group",
-            overflow.map(format_number).unwrap_or_default(),
-        ),
+        ("events", or_dash(numbers.map(|it| format_number(it.count)))),
+        ("in no group", overflow),
         ("last event", last_event(counter)),
-    ] {
-        if !value.is_empty() {
-            // Writing to a String cannot fail.
-            let _ = writeln!(shown, "  {label:<12} {}", printable(&value));
-        }
-    }
+    ];
+    let mut shown = described(&counter.name, 12, fields);
     let row = |group: &CounterGroup| -> Vec<String> {
-        let values = group.values.iter().map(|value| match value.as_str() {
-            "" => "-".to_owned(),
-            value => printable(value).into_owned(),
-        });
-        let numbers = [
-            format_number(group.count),
-            local_time::describe(group.last_event),
-        ];
-        values.chain(numbers).collect()
+        let values = group.values.iter().map(|value| or_dash(non_empty(value)));
+        let last = local_time::describe(group.last_event);
+        values.chain([format_number(group.count), last]).collect()
     };
     let rows: Vec<_> = counter.groups.iter().flatten().map(row).collect();
     if !rows.is_empty() {
-        let labels: Vec<_> = counter.labels.iter().map(|it| printable(it)).collect();
-        let heading = labels
-            .iter()
-            .map(|it| &**it)
-            .chain(["EVENTS", "LAST EVENT"]);
-        shown.push('\n');
-        shown.push_str(&table(&heading.collect::<Vec<_>>(), &rows));
+        let labels: Vec<_> = counter.labels.iter().map(escaped).collect();
+        let mut heading: Vec<_> = labels.iter().map(String::as_str).collect();
+        heading.extend(["EVENTS", "LAST EVENT"]);
+        shown += &format!("\n{}", table(&heading, &rows));
     }
     shown
 }
 
 fn render_list(list: &CounterList) -> String {
-    let row = |counter: &Counter| {
-        let events = count(counter.numbers.as_ref().map(|it| it.count));
-        let groups = count(counter.numbers.as_ref().map(|it| it.group_count));
-        printable_row([&counter.name, &events, &groups, &last_event(counter)])
-    };
-    let rows: Vec<_> = list.counters.iter().map(row).collect();
-    if rows.is_empty() {
-        return "There are no counters. Add one with: tidings counter add NAME --topic TOPIC\n"
-            .to_owned();
-    }
-    let mut shown = table(&["NAME", "EVENTS", "GROUPS", "LAST EVENT"], &rows);
-    for counter in &list.counters {
-        if let Some(warning) = &counter.warning {
-            // Writing to a String cannot fail.
-            let _ = writeln!(
-                shown,
-                "{}: {}",
-                printable(&counter.name),
-                printable(warning)
-            );
-        }
-    }
-    shown
+    let shown = Table::of(&list.counters)
+        .column("NAME", |it| &it.name)
+        .optional("EVENTS", |it| {
+            Some(format_number(it.numbers.as_ref()?.count))
+        })
+        .optional("GROUPS", |it| {
+            Some(format_number(it.numbers.as_ref()?.group_count))
+        })
+        .column("LAST EVENT", last_event)
+        .render_or("There are no counters. Add one with: tidings counter add NAME --topic TOPIC");
+    shown + &warnings(list.counters.iter().map(|it| (&it.name, &it.warning)))
 }
 
 fn last_event(counter: &Counter) -> String {
-    match counter
-        .numbers
-        .as_ref()
-        .map(|it| (it.last_event, it.searching))
-    {
+    let numbers = counter.numbers.as_ref();
+    match numbers.map(|it| (it.last_event, it.searching)) {
         Some((Some(time), _)) => local_time::describe(time),
         Some((None, true)) => "(searching the history)".to_owned(),
         Some((None, false)) if counter.owner.problem.is_none() => "never".to_owned(),
         _ => "-".to_owned(),
     }
-}
-
-fn count(number: Option<u64>) -> String {
-    number.map_or_else(|| "-".to_owned(), format_number)
 }

@@ -1,20 +1,17 @@
 //! `tidings deliveries`: shows the delivery status of each webhook.
 
-use std::process::ExitCode;
-
 use anyhow::Context as _;
 use tidings_api_types::deliveries::{Deliveries, DeliveryStatus};
 use tidings_client::Client;
 
-use crate::sinks::webhook::render::{or_dash, state, text};
-use crate::terminal::output::{self, OutputArgs, TerminalStyle, format_number};
-use crate::terminal::table::table;
+use crate::sinks::webhook::render::{NO_WEBHOOKS, state};
+use crate::terminal::output::{OutputArgs, TerminalStyle, format_index, format_number};
+use crate::terminal::table::Table;
 
-pub async fn run(output: OutputArgs, client: Client) -> anyhow::Result<ExitCode> {
+pub async fn run(output: OutputArgs, client: Client) -> anyhow::Result<()> {
     let deliveries = client.list_deliveries().await;
     let deliveries = deliveries.context("cannot list the deliveries")?;
-    output::print_response(&deliveries, output, |all, terminal| render(all, terminal))?;
-    Ok(ExitCode::SUCCESS)
+    output.print(&deliveries, |terminal| render(&deliveries, terminal))
 }
 
 /// The frames that a webhook is behind, and the age of its last event.
@@ -27,34 +24,16 @@ pub fn format_lag(delivery: &DeliveryStatus) -> String {
 }
 
 fn render(response: &Deliveries, terminal: TerminalStyle) -> String {
-    let rows: Vec<Vec<String>> = (response.deliveries.iter())
-        .map(|delivery| {
-            vec![
-                text(&delivery.summary.name),
-                state(&delivery.summary, terminal),
-                or_dash(delivery.server.as_ref()),
-                format_number(delivery.summary.index.get()),
-                format_lag(delivery),
-                format!("{}/s", format_number(delivery.rate.into())),
-                text(&delivery.breaker),
-                or_dash(delivery.last_error.as_ref().map(|last| &last.error)),
-            ]
-        })
-        .collect();
-    let heading = [
-        "NAME",
-        "STATE",
-        "SERVER",
-        "INDEX",
-        "BEHIND",
-        "RATE",
-        "BREAKER",
-        "LAST ERROR",
-    ];
-    match rows.is_empty() {
-        true => "There are no webhooks. Add one with: tidings webhook add URL\n".to_owned(),
-        false => table(&heading, &rows),
-    }
+    Table::of(&response.deliveries)
+        .column("NAME", |it| &it.summary.name)
+        .styled("STATE", |it| state(&it.summary, terminal))
+        .optional("SERVER", |it| it.server.as_ref())
+        .column("INDEX", |it| format_index(it.summary.index))
+        .column("BEHIND", format_lag)
+        .column("RATE", |it| format!("{}/s", format_number(it.rate.into())))
+        .column("BREAKER", |it| &it.breaker)
+        .optional("LAST ERROR", |it| Some(&it.last_error.as_ref()?.error))
+        .render_or(NO_WEBHOOKS)
 }
 
 #[cfg(test)]

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::process::ExitCode;
 use std::sync::Arc;
 
 use anyhow::Context as _;
@@ -41,12 +40,12 @@ pub struct ListenArgs {
     pub output: Format,
 }
 
-fn parse_address(text: &str) -> Result<SocketAddr, String> {
+fn parse_address(text: &str) -> Result<SocketAddr, &'static str> {
     if let Ok(port) = text.parse() {
         return Ok((Ipv4Addr::LOCALHOST, port).into());
     }
     let address = text.parse();
-    address.map_err(|_| "use an IP address with a port, such as 127.0.0.1:9000".to_owned())
+    address.map_err(|_| "use an IP address with a port, such as 127.0.0.1:9000")
 }
 
 /// A request as it arrived.
@@ -57,7 +56,7 @@ struct Received {
     body: Bytes,
 }
 
-pub async fn run(args: ListenArgs) -> anyhow::Result<ExitCode> {
+pub async fn run(args: ListenArgs) -> anyhow::Result<()> {
     let mut interrupt = Interrupt::install()?;
     let address = args.address;
     let listener = TcpListener::bind(address).await;
@@ -95,13 +94,13 @@ pub async fn run(args: ListenArgs) -> anyhow::Result<ExitCode> {
     let mut left = args.count;
     while left != Some(0) {
         tokio::select! {
-            () = interrupt.wait() => return Ok(ExitCode::SUCCESS),
+            () = interrupt.wait() => return Ok(()),
             ended = &mut server => {
                 ended.context("cannot receive requests")?;
-                return Ok(ExitCode::SUCCESS);
+                return Ok(());
             }
             Some(request) = requests.recv() => {
-                output::print(&request.render(args.output)).context("cannot write to standard output")?;
+                output::print(&request.render(args.output))?;
                 left = left.map(|left| left - 1);
             }
         }
@@ -109,7 +108,7 @@ pub async fn run(args: ListenArgs) -> anyhow::Result<ExitCode> {
     // The last response is still being sent.
     stop.notify_one();
     server.await.context("cannot receive requests")?;
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
 impl Received {

@@ -11,7 +11,7 @@ use crate::terminal::printable::printable;
 /// Time limit of each search for a note, which must not delay the end of the command.
 const LOOKUP_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// What a question has found.
+/// The result of a query of the history.
 pub struct Outcome<'a> {
     pub is_empty: bool,
     /// Index of the oldest retained frame.

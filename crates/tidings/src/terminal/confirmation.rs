@@ -2,7 +2,7 @@
 
 use std::io::{self, IsTerminal as _, Write as _};
 
-use anyhow::Context as _;
+use anyhow::{Context as _, bail};
 
 use crate::failure::UsageError;
 use crate::terminal::printable::printable;
@@ -10,7 +10,7 @@ use crate::terminal::printable::printable;
 /// Asks the user on the terminal. Scripts must pass `--yes` instead; `without_terminal` is the error that says so.
 pub async fn confirm(question: &str, without_terminal: &str) -> anyhow::Result<()> {
     if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
-        return Err(UsageError::new(without_terminal).into());
+        bail!(UsageError::new(without_terminal));
     }
     eprint!("{} [y/N] ", printable_lines(question));
     io::stderr()

@@ -6,5 +6,6 @@ pub mod event_formatter;
 pub mod local_time;
 pub mod output;
 pub mod printable;
+pub mod progress;
 pub mod search_progress;
 pub mod table;

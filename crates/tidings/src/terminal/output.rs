@@ -5,8 +5,9 @@ use std::io::{self, IsTerminal as _, Write as _};
 use anyhow::Context as _;
 use clap::{Args, ValueEnum};
 use serde::Serialize;
+use tidings_event::Index;
 
-use crate::terminal::printable::printable_output;
+use crate::terminal::printable::{printable, printable_output};
 
 /// An output format. The values need no help text: without it, `--help` stays as short as `-h`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -66,6 +67,11 @@ impl TerminalStyle {
             text.to_owned()
         }
     }
+
+    /// As [`paint`](Self::paint), if there is a style.
+    pub fn paint_if(self, style: Option<Style>, text: &str) -> String {
+        style.map_or_else(|| text.to_owned(), |style| self.paint(style, text))
+    }
 }
 
 /// Styles by their number in the terminal's escape sequences (ECMA-48, SGR).
@@ -86,31 +92,39 @@ fn colors_wanted(variable: impl Fn(&str) -> Option<String>) -> bool {
     !no_color && !dumb
 }
 
-/// Prints the `Warning` of a response on standard error, if it has one.
-pub fn print_warning(response: &serde_json::Value) {
-    if let Some(warning) = response["Warning"].as_str() {
-        eprintln!(
-            "warning: {}",
-            crate::terminal::printable::printable(warning)
-        );
+/// Prints the warning of a response on standard error, if it has one.
+pub fn print_warning(warning: Option<&str>) {
+    if let Some(warning) = warning {
+        eprintln!("warning: {}", printable(warning));
     }
 }
 
-/// Prints a response of the agent: as one line of JSON, or as the text that `render` returns.
-pub fn print_response<T: Serialize>(
-    response: &T,
-    output: OutputArgs,
-    render: impl FnOnce(&T, TerminalStyle) -> String,
-) -> anyhow::Result<()> {
-    let text = match output.format {
-        Format::Text => render(response, TerminalStyle::for_stdout()),
-        Format::Json => serde_json::to_string(response)? + "\n",
-    };
-    print(&text).context("cannot write to standard output")
+impl OutputArgs {
+    /// Prints a response: as one line of JSON, or as the text that `render` returns.
+    pub fn print(
+        self,
+        response: &impl Serialize,
+        render: impl FnOnce(TerminalStyle) -> String,
+    ) -> anyhow::Result<()> {
+        print(&match self.format {
+            Format::Text => render(TerminalStyle::for_stdout()),
+            Format::Json => serde_json::to_string(response)? + "\n",
+        })
+    }
+
+    /// Prints a response whose text is one line, and escapes that for the terminal.
+    pub fn print_line(self, response: &impl Serialize, line: &str) -> anyhow::Result<()> {
+        self.print(response, |_| format!("{}\n", printable(line)))
+    }
 }
 
 /// Writes the text to standard output in one piece.
-pub fn print(text: &str) -> io::Result<()> {
+pub fn print(text: &str) -> anyhow::Result<()> {
+    write(text).context("cannot write to standard output")
+}
+
+/// As [`print()`], with the error of the operating system alone.
+pub fn write(text: &str) -> io::Result<()> {
     let mut out = io::stdout().lock();
     let text = match out.is_terminal() {
         true => printable_output(text),
@@ -122,8 +136,7 @@ pub fn print(text: &str) -> io::Result<()> {
 
 /// As [`print()`], on another thread, so that Ctrl-C works while the reader of a pipe does not read.
 pub async fn print_interruptibly(text: String) -> anyhow::Result<()> {
-    let printed = tokio::task::spawn_blocking(move || print(&text)).await?;
-    printed.context("cannot write to standard output")
+    tokio::task::spawn_blocking(move || print(&text)).await?
 }
 
 /// `1,234,567`.
@@ -139,6 +152,16 @@ pub fn format_number(number: u64) -> String {
     text
 }
 
+/// An index with separators: `1,234,567`.
+pub fn format_index(index: Index) -> String {
+    format_number(index.get())
+}
+
+/// `frames 1 to 2,000`.
+pub fn format_frames(first: Index, last: Index) -> String {
+    format!("frames {} to {}", format_index(first), format_index(last))
+}
+
 /// `1 line`, `2,000 lines`.
 pub fn pluralize(number: u64, one: &str, many: &str) -> String {
     if number == 1 {
@@ -146,6 +169,13 @@ pub fn pluralize(number: u64, one: &str, many: &str) -> String {
     } else {
         format!("{} {many}", format_number(number))
     }
+}
+
+/// A string without its quotes, or any other value as JSON.
+pub fn format_json(value: &serde_json::Value) -> String {
+    value
+        .as_str()
+        .map_or_else(|| value.to_string(), str::to_owned)
 }
 
 /// A number of bytes in binary units.

@@ -1,9 +1,20 @@
 //! Escapes text from other programs and nodes for a terminal.
 
 use std::borrow::Cow;
-use std::fmt::Write as _;
+use std::fmt::{Display, Write as _};
 
 pub use tidings_agent::{is_interpreted, printable};
+
+/// A value as text, escaped like [`printable`].
+pub fn escaped(value: impl Display) -> String {
+    printable(&value.to_string()).into_owned()
+}
+
+/// A text of several lines, each escaped and with this indentation.
+pub fn printable_lines(text: &str, indentation: &str) -> String {
+    let line = |line| format!("{indentation}{}\n", printable(line));
+    text.lines().map(line).collect()
+}
 
 /// Escapes whatever a terminal would interpret in the complete output of a command, except newlines and colors. The
 /// escapes are those of JSON, so JSON keeps its meaning.

@@ -1,12 +1,14 @@
-//! Shows the progress of a long question on a terminal.
+//! Shows the progress of a long search on a terminal.
 
 use std::io::{self, IsTerminal as _};
 use std::time::{Duration, Instant};
 
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::ProgressBar;
 use tidings_client::SearchProgress;
 
-/// A question that takes less time shows no progress.
+use crate::terminal::progress;
+
+/// A search that takes less time shows no progress.
 const QUIET_TIME: Duration = Duration::from_millis(500);
 
 /// A bar on standard error. It disappears when this is dropped.
@@ -23,16 +25,14 @@ impl SearchBar {
         }
     }
 
-    pub fn show(&mut self, progress: SearchProgress) {
+    pub fn show(&mut self, search: SearchProgress) {
         if self.quiet_since.elapsed() < QUIET_TIME || !io::stderr().is_terminal() {
             return;
         }
-        let bar = self.bar.get_or_insert_with(|| {
-            let style = ProgressStyle::with_template("searching the history {bar:30} {percent}%");
-            ProgressBar::new(progress.total)
-                .with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
-        });
-        bar.set_position(progress.searched);
+        let template = "searching the history {bar:30} {percent}%";
+        let new_bar = || progress::bar(Some(search.total), template);
+        let bar = self.bar.get_or_insert_with(new_bar);
+        bar.set_position(search.searched);
     }
 
     /// Makes room for other output. The bar returns if no further output follows soon.
@@ -44,17 +44,15 @@ impl SearchBar {
     }
 }
 
-/// Waits for a question that reports no progress. If it is long, a terminal shows for how long it has run.
-pub async fn with_spinner<T>(question: impl Future<Output = T>) -> T {
-    let mut question = std::pin::pin!(question);
-    if let Ok(answer) = tokio::time::timeout(QUIET_TIME, &mut question).await {
+/// Waits for a search that reports no progress. If it takes long, a terminal shows the elapsed time.
+pub async fn with_spinner<T>(search: impl Future<Output = T>) -> T {
+    let mut search = std::pin::pin!(search);
+    if let Ok(answer) = tokio::time::timeout(QUIET_TIME, &mut search).await {
         return answer;
     }
-    let style = ProgressStyle::with_template("searching the history {spinner} {elapsed}");
-    let spinner = ProgressBar::new_spinner()
-        .with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()));
+    let spinner = progress::bar(None, "searching the history {spinner} {elapsed}");
     spinner.enable_steady_tick(QUIET_TIME / 5);
-    let answer = question.await;
+    let answer = search.await;
     spinner.finish_and_clear();
     answer
 }

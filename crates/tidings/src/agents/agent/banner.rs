@@ -1,6 +1,6 @@
 //! What `tidings agent` prints when it listens: its addresses, and how to use it.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use tidings_agent::{Agent, HTTP_ADDRESS_DEFAULT, HttpConfig, Listening};
@@ -98,16 +98,12 @@ pub fn render(
     }
     let url = listening.url();
     let data_dir = agent.data_dir().display();
-    let peers = match listening.peer {
-        Some(peer) => format!(", peers on {peer}"),
-        None => String::new(),
+    let part = |name, address: Option<SocketAddr>| {
+        address.map_or_else(String::new, |it| format!(", {name} on {it}"))
     };
-    let pool = match listening.gossip {
-        Some(gossip) => format!(", gossip on {gossip}"),
-        None => String::new(),
-    };
-    let inboxes = listening.inboxes.map(|it| format!(", inboxes on {it}"));
-    let inboxes = inboxes.unwrap_or_default();
+    let peers = part("peers", listening.peer);
+    let pool = part("gossip", listening.gossip);
+    let inboxes = part("inboxes", listening.inboxes);
     let mut text = format!("listening on {url}{peers}{pool}{inboxes}, data in {data_dir}\n");
     if protection.is_set(listening) {
         let variables = protection.variables(listening);
@@ -149,16 +145,12 @@ fn render_dev(agent: &Agent, follows_kubernetes: bool, protection: &Protection) 
     }
     let version = env!("CARGO_PKG_VERSION");
     let node = &listening.node;
-    let peers = match listening.peer {
-        Some(peer) => format!("  peers {peer}\n"),
-        None => String::new(),
+    let line = |name, address: Option<SocketAddr>| {
+        address.map_or_else(String::new, |it| format!("  {name:5} {it}\n"))
     };
-    let pool = match listening.gossip {
-        Some(gossip) => format!("  pool  {gossip}\n"),
-        None => String::new(),
-    };
-    let inboxes = listening.inboxes.map(|it| format!("  inbox {it}\n"));
-    let inboxes = inboxes.unwrap_or_default();
+    let peers = line("peers", listening.peer);
+    let pool = line("pool", listening.gossip);
+    let inboxes = line("inbox", listening.inboxes);
     let (rpc, members) = match listening.serf_rpc {
         Some(rpc) => (format!("  serf  {rpc}\n"), format!("  {client} members\n")),
         None => Default::default(),

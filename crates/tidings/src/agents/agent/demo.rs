@@ -9,7 +9,7 @@ use tidings_generator::incident;
 use crate::options::start::PointInTime;
 
 const EVENTS_DEFAULT: u64 = 300_000;
-/// The nodes, the jobs and the incident need nearly as many.
+/// The demo's nodes, jobs and incident alone need nearly this many events.
 const EVENTS_MIN: u64 = 1_000;
 /// With more, the default retention would delete the beginning of the day.
 const EVENTS_MAX: u64 = 3_000_000;

@@ -12,6 +12,7 @@ use anyhow::Context as _;
 use futures_util::StreamExt as _;
 use tidings_agent::{Agent, Demo, Layers, LoadedConfig, Logging, StopSignals, reloads};
 
+use crate::options::config_layers::config_layers;
 use crate::terminal::printable::printable;
 use banner::Protection;
 use demo::DemoArgs;
@@ -103,69 +104,34 @@ pub struct AgentArgs {
 impl AgentArgs {
     /// The configuration: flags override environment variables, which override files.
     pub fn layers(&self) -> Layers {
-        let mut layers = Layers::new().dev(self.dev).demo(self.demo.is_demo);
-        for path in &self.config {
-            layers = layers.path(path);
-        }
-        layers = layers.environment(std::env::vars_os().filter_map(|(name, value)| {
-            // No setting has a name or value that is not UTF-8.
-            Some((name.into_string().ok()?, value.into_string().ok()?))
-        }));
+        let mut layers = config_layers(&self.config)
+            .dev(self.dev)
+            .demo(self.demo.is_demo);
+        let switch = |is_set: bool| is_set.then(|| "true".to_owned());
+        let list = |all: &[String], separator| (!all.is_empty()).then(|| all.join(separator));
+        let (server, kubernetes) = (switch(self.server), switch(self.kubernetes));
+        let (join, handlers) = (list(&self.join, " "), list(&self.event_handler, "\n"));
+        let (sockets, udp) = (list(&self.socket, "\n"), list(&self.gluster_udp, "\n"));
+        let expect = &self.bootstrap_expect;
         for (flag, key, value) in [
-            ("--http", "http.address", self.http.clone()),
-            ("--data-dir", "node.data_dir", self.data_dir.clone()),
-            ("--node", "node.name", self.node.clone()),
-            (
-                "--server",
-                "server.enabled",
-                self.server.then(|| "true".to_owned()),
-            ),
-            (
-                "--bootstrap-expect",
-                "server.bootstrap_expect",
-                self.bootstrap_expect.clone(),
-            ),
-            (
-                "--kubernetes",
-                "kubernetes.enabled",
-                self.kubernetes.then(|| "true".to_owned()),
-            ),
-            ("--peer", "peers.address", self.peer.clone()),
-            (
-                "--join",
-                "peers.join",
-                (!self.join.is_empty()).then(|| self.join.join(" ")),
-            ),
-            (
-                "--inbox-listen",
-                "inboxes.address",
-                self.inbox_listen.clone(),
-            ),
-            ("--gossip", "serf.bind", self.gossip.clone()),
-            ("--serf-rpc", "serf.rpc_addr", self.serf_rpc.clone()),
-            (
-                "--event-handler",
-                "serf.event_handlers",
-                (!self.event_handler.is_empty()).then(|| self.event_handler.join("\n")),
-            ),
-            (
-                "--socket",
-                "socket.paths",
-                (!self.socket.is_empty()).then(|| self.socket.join("\n")),
-            ),
-            (
-                "--gluster-udp",
-                "gluster.udp",
-                (!self.gluster_udp.is_empty()).then(|| self.gluster_udp.join("\n")),
-            ),
-            (
-                "--serf-config",
-                "serf.config_file",
-                self.serf_config.clone(),
-            ),
+            ("--http", "http.address", &self.http),
+            ("--data-dir", "node.data_dir", &self.data_dir),
+            ("--node", "node.name", &self.node),
+            ("--server", "server.enabled", &server),
+            ("--bootstrap-expect", "server.bootstrap_expect", expect),
+            ("--kubernetes", "kubernetes.enabled", &kubernetes),
+            ("--peer", "peers.address", &self.peer),
+            ("--join", "peers.join", &join),
+            ("--inbox-listen", "inboxes.address", &self.inbox_listen),
+            ("--gossip", "serf.bind", &self.gossip),
+            ("--serf-rpc", "serf.rpc_addr", &self.serf_rpc),
+            ("--event-handler", "serf.event_handlers", &handlers),
+            ("--socket", "socket.paths", &sockets),
+            ("--gluster-udp", "gluster.udp", &udp),
+            ("--serf-config", "serf.config_file", &self.serf_config),
         ] {
             if let Some(value) = value {
-                layers = layers.flag(flag, key, value);
+                layers = layers.flag(flag, key, value.clone());
             }
         }
         layers
@@ -221,12 +187,8 @@ async fn serve(
         agent = Agent::start_with_logging(loaded.config, Some(logging)) => agent?,
         () = &mut shutdown => return Ok(()),
     };
-    write_stdout(&banner::render(
-        &agent,
-        dev,
-        follows_kubernetes,
-        &protection,
-    ));
+    let banner = banner::render(&agent, dev, follows_kubernetes, &protection);
+    write_stdout(&banner);
     #[cfg(target_os = "linux")]
     crate::process::program_memory::keep_returning();
     let mut progress = std::pin::pin!(agent.startup_progress().fuse());
@@ -240,7 +202,7 @@ async fn serve(
             ended = &mut running => return Ok(ended?),
             Some(stored) = demo.next() => match stored {
                 Ok(events) => write_stdout(&demo::stored(events, started.elapsed(), &url)),
-                // The events that are stored remain worth a look.
+                // The agent keeps running, so that the user can still explore the stored events.
                 Err(error) => eprintln!("the demo has stopped: {:#}", anyhow::Error::from(error)),
             },
             Some(sentence) = progress.next() => {

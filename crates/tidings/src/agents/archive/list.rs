@@ -1,19 +1,19 @@
 //! `tidings archive list` and `get`.
 
 use std::fmt::Write as _;
-use std::process::ExitCode;
 
 use clap::Args;
 use serde_json::{Value, json};
 use tidings_backup::{SnapshotName, TimelineSummary, only_timeline, summarize, timelines};
-use tidings_event::Index;
 use tidings_timeline::TimelineId;
 
 use crate::agents::archive::selection::parse_timeline;
 use crate::options::archive_location::ArchiveLocation;
 use crate::terminal::local_time;
-use crate::terminal::output::{self, OutputArgs, format_bytes, format_number};
-use crate::terminal::table::table;
+use crate::terminal::output::{
+    OutputArgs, format_bytes, format_frames, format_index, format_number,
+};
+use crate::terminal::table::Table;
 
 #[derive(Args, Debug)]
 pub struct ListArgs {
@@ -37,28 +37,26 @@ pub struct GetArgs {
     output: OutputArgs,
 }
 
-pub fn get(args: &GetArgs) -> anyhow::Result<ExitCode> {
+pub fn get(args: &GetArgs) -> anyhow::Result<()> {
     let (_, bucket) = args.location.open()?;
     let timeline = only_timeline(&*bucket, args.timeline)?;
     let found = [summarize(&*bucket, timeline)?];
-    output::print_response(&to_json(&found[0]), args.output, |_, _| {
+    args.output.print(&to_json(&found[0]), |_| {
         format!("{}\n{}", timelines_text(&found), snapshots_text(&found))
-    })?;
-    Ok(ExitCode::SUCCESS)
+    })
 }
 
-pub fn run(args: &ListArgs) -> anyhow::Result<ExitCode> {
+pub fn run(args: &ListArgs) -> anyhow::Result<()> {
     let (_, bucket) = args.location.open()?;
     let summaries = timelines(&*bucket)?.into_iter();
     let summaries = summaries.map(|timeline| summarize(&*bucket, timeline));
     let summaries = summaries.collect::<Result<Vec<_>, _>>()?;
     let listed: Vec<Value> = summaries.iter().map(to_json).collect();
     let response = json!({ "Url": bucket.location(), "Timelines": listed });
-    output::print_response(&response, args.output, |_, _| match args.snapshots {
+    args.output.print(&response, |_| match args.snapshots {
         true => snapshots_text(&summaries),
         false => timelines_text(&summaries),
-    })?;
-    Ok(ExitCode::SUCCESS)
+    })
 }
 
 pub fn snapshot_json(name: &SnapshotName) -> Value {
@@ -80,54 +78,32 @@ fn to_json(summary: &TimelineSummary) -> Value {
 }
 
 fn timelines_text(summaries: &[TimelineSummary]) -> String {
-    let number = |index: Index| format_number(index.get());
-    let row = |summary: &TimelineSummary| {
-        let cells = [
-            Some(summary.timeline.to_string()),
-            summary.first.map(number),
-            summary.last.map(|(last, _)| number(last)),
-            summary.last.map(|(_, time)| local_time::describe(time)),
-            Some(format_number(summary.segments)),
-            Some(format_bytes(summary.bytes)),
-            (summary.snapshots.last()).map(|name| local_time::describe(name.time)),
-        ];
-        cells
-            .map(|cell| cell.unwrap_or_else(|| "-".to_owned()))
-            .to_vec()
-    };
-    let heading = [
-        "TIMELINE",
-        "FIRST",
-        "LAST",
-        "UNTIL",
-        "SEGMENTS",
-        "SIZE",
-        "NEWEST SNAPSHOT",
-    ];
-    let mut text = table(&heading, &summaries.iter().map(row).collect::<Vec<_>>());
+    let mut text = Table::of(summaries)
+        .column("TIMELINE", |it| it.timeline)
+        .optional("FIRST", |it| it.first.map(format_index))
+        .optional("LAST", |it| Some(format_index(it.last?.0)))
+        .optional("UNTIL", |it| Some(local_time::describe(it.last?.1)))
+        .column("SEGMENTS", |it| format_number(it.segments))
+        .column("SIZE", |it| format_bytes(it.bytes))
+        .optional("NEWEST SNAPSHOT", |it| {
+            Some(local_time::describe(it.snapshots.last()?.time))
+        })
+        .render();
     for summary in summaries {
         for range in &summary.inherited {
-            let (first, last) = (number(range.first), number(range.last));
-            let _ = writeln!(
-                text,
-                "{} reads frames {first} to {last} from the folder {}",
-                summary.timeline, range.timeline
-            );
+            let frames = format_frames(range.first, range.last);
+            let (timeline, folder) = (summary.timeline, &range.timeline);
+            let _ = writeln!(text, "{timeline} reads {frames} from the folder {folder}");
         }
     }
     text
 }
 
 fn snapshots_text(summaries: &[TimelineSummary]) -> String {
-    let row = |name: &SnapshotName| {
-        vec![
-            name.timeline.to_string(),
-            name.file_name(),
-            format_number(name.frame.get()),
-            local_time::describe(name.time),
-        ]
-    };
-    let snapshots = summaries.iter().flat_map(|summary| &summary.snapshots);
-    let rows: Vec<_> = snapshots.map(row).collect();
-    table(&["TIMELINE", "SNAPSHOT", "FRAME", "TIME"], &rows)
+    Table::of(summaries.iter().flat_map(|summary| &summary.snapshots))
+        .column("TIMELINE", |it| it.timeline)
+        .column("SNAPSHOT", |it| it.file_name())
+        .column("FRAME", |it| format_index(it.frame))
+        .column("TIME", |it| local_time::describe(it.time))
+        .render()
 }

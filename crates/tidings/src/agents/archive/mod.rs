@@ -5,7 +5,7 @@ mod restore;
 mod selection;
 mod verify;
 
-use std::process::ExitCode;
+use std::process::{ExitCode, Termination};
 
 use clap::Subcommand;
 
@@ -54,9 +54,9 @@ timeline gets a new id.")]
 
 pub async fn run(verb: ArchiveVerb) -> anyhow::Result<ExitCode> {
     match verb {
-        ArchiveVerb::List(args) => list::run(&args),
-        ArchiveVerb::Get(args) => list::get(&args),
+        ArchiveVerb::List(args) => list::run(&args).map(Termination::report),
+        ArchiveVerb::Get(args) => list::get(&args).map(Termination::report),
         ArchiveVerb::Verify(args) => verify::run(args).await,
-        ArchiveVerb::Restore(args) => restore::run(args).await,
+        ArchiveVerb::Restore(args) => restore::run(args).await.map(Termination::report),
     }
 }

@@ -2,7 +2,6 @@
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
-use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
 use clap::Args;
@@ -15,10 +14,9 @@ use crate::agents::archive::list::snapshot_json;
 use crate::agents::archive::selection::{Selected, Selection};
 use crate::agents::archive::verify::{findings_text, frames_text};
 use crate::agents::file_owner::return_files_to_owner;
-use crate::agents::snapshot::progress_bar;
-use crate::terminal::local_time;
-use crate::terminal::output::{self, OutputArgs, format_bytes, format_number, pluralize};
+use crate::terminal::output::{OutputArgs, format_bytes, format_number, pluralize};
 use crate::terminal::printable::printable;
+use crate::terminal::{local_time, progress};
 
 const OTHER_SNAPSHOT: &str =
     "the restore needs the right key, an earlier snapshot (--snapshot), or --without-snapshot";
@@ -52,9 +50,9 @@ pub struct RestoreArgs {
     output: OutputArgs,
 }
 
-pub async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
+pub async fn run(args: RestoreArgs) -> anyhow::Result<()> {
     let data_dir = args.data_dir.as_deref().filter(|_| !args.dry_run);
-    // Before the downloads.
+    // Fail before the downloads, which can take long.
     data_dir.map(SavedState::check_empty).transpose()?;
     let selected = args.selection.open(!args.without_snapshot)?;
     let plan = prepare(&args, &selected).await?;
@@ -79,11 +77,11 @@ pub async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
             printable(&node)
         );
     }
-    output::print_response(&response, args.output, |_, _| text.clone())?;
+    args.output.print(&response, |_| text)?;
     if is_refused {
         bail!(INCOMPLETE);
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
 async fn prepare(args: &RestoreArgs, selected: &Selected) -> anyhow::Result<RestorePlan> {
@@ -92,19 +90,12 @@ async fn prepare(args: &RestoreArgs, selected: &Selected) -> anyhow::Result<Rest
         (None, true) => SnapshotChoice::Without,
         (None, false) => SnapshotChoice::Newest,
     };
-    let bar = progress_bar(None);
+    let bar = progress::bytes(None);
     let shared_bar = bar.clone();
     let progress = move |bytes| shared_bar.inc(bytes);
     let (bucket, secret) = (&selected.bucket, selected.secret.as_ref());
-    let plan = RestorePlan::prepare(
-        bucket,
-        selected.timeline,
-        choice,
-        secret,
-        selected.has_retention(),
-        progress,
-    )
-    .await;
+    let (timeline, expires) = (selected.timeline, selected.has_retention());
+    let plan = RestorePlan::prepare(bucket, timeline, choice, secret, expires, progress).await;
     bar.finish_and_clear();
     match plan {
         Err(error @ (BackupError::Snapshot { .. } | BackupError::MisnamedSnapshot { .. })) => {

@@ -8,9 +8,10 @@ use serde_json::json;
 use tidings_backup::{ArchiveCheck, CheckDepth, FrameRange, ObjectFault, check_timeline};
 
 use crate::agents::archive::selection::Selection;
-use crate::agents::snapshot::progress_bar;
-use crate::terminal::output::{self, OutputArgs, format_bytes, format_number, pluralize};
+use crate::process::exit_code::exit_code;
+use crate::terminal::output::{OutputArgs, format_bytes, format_frames, pluralize};
 use crate::terminal::printable::printable;
+use crate::terminal::progress;
 
 const HINT: &str = "hint: copy these objects back from a replica or an earlier version of the bucket; readers of their frames get an error until then\n";
 
@@ -31,32 +32,22 @@ pub async fn run(args: VerifyArgs) -> anyhow::Result<ExitCode> {
         true => CheckDepth::Listing,
         false => CheckDepth::Content,
     };
-    let bar = progress_bar(None);
+    let bar = progress::bytes(None);
     let shared_bar = bar.clone();
     let (timeline, secret) = (selected.timeline, selected.secret.as_ref());
     let progress = move |bytes| shared_bar.inc(bytes);
-    let check = check_timeline(
-        &selected.bucket,
-        timeline,
-        secret,
-        depth,
-        selected.has_retention(),
-        progress,
-    )
-    .await;
+    let (bucket, expires) = (&selected.bucket, selected.has_retention());
+    let check = check_timeline(bucket, timeline, secret, depth, expires, progress).await;
     bar.finish_and_clear();
     let check = check?;
     let mut response = json!(check);
     response["Ok"] = json!(check.faults.is_empty());
     response["Timeline"] = json!(timeline.to_string());
-    output::print_response(&response, args.output, |_, _| match args.quick {
+    args.output.print(&response, |_| match args.quick {
         true => format!("note: the segments were not read\n{}", check_text(&check)),
         false => check_text(&check),
     })?;
-    Ok(match check.faults.is_empty() {
-        true => ExitCode::SUCCESS,
-        false => ExitCode::FAILURE,
-    })
+    Ok(exit_code(check.faults.is_empty()))
 }
 
 /// The findings of a check, and a last line with its verdict.
@@ -96,6 +87,5 @@ pub fn findings_text(label: &str, findings: &[ObjectFault]) -> String {
 }
 
 pub fn frames_text(FrameRange { first, last }: FrameRange) -> String {
-    let (first, last) = (format_number(first.get()), format_number(last.get()));
-    format!("frames {first} to {last}")
+    format_frames(first, last)
 }

@@ -2,15 +2,13 @@
 
 mod recover;
 
-use std::process::ExitCode;
-
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 use tidings_client::{Client, Server};
 
-use crate::terminal::output::{self, OutputArgs, Style, TerminalStyle, format_number};
+use crate::terminal::output::{OutputArgs, Style, TerminalStyle, format_number};
 use crate::terminal::printable::printable;
-use crate::terminal::table::table;
+use crate::terminal::table::{Table, non_empty};
 
 /// Verbs for servers.
 #[derive(Debug, Subcommand)]
@@ -23,7 +21,7 @@ Examples:
   tidings server list
   tidings server list --output json | jq -r '.Servers[].Name'"
     )]
-    List(ListArgs),
+    List(OutputArgs),
     /// Show a server
     #[command(
         visible_alias = "show",
@@ -65,12 +63,6 @@ Examples:
 }
 
 #[derive(Args, Debug)]
-pub struct ListArgs {
-    #[command(flatten)]
-    pub output: OutputArgs,
-}
-
-#[derive(Args, Debug)]
 pub struct NamedArgs {
     /// Name or id of the server, as in `tidings server list`
     #[arg(value_name = "NAME")]
@@ -92,17 +84,13 @@ pub struct TransferArgs {
 pub async fn run(
     verb: ServerVerb,
     client: impl FnOnce() -> anyhow::Result<Client>,
-) -> anyhow::Result<ExitCode> {
+) -> anyhow::Result<()> {
     match verb {
         ServerVerb::Recover(args) => recover::run(&args).await?,
-        ServerVerb::List(ListArgs { output }) => {
-            let servers = client()?
-                .servers()
-                .await
-                .context("cannot list the servers")?;
-            output::print_response(&servers, output, |servers, terminal| {
-                render(&servers.servers, terminal)
-            })?;
+        ServerVerb::List(output) => {
+            let servers = client()?.servers().await;
+            let servers = servers.context("cannot list the servers")?;
+            output.print(&servers, |terminal| render(&servers.servers, terminal))?;
         }
         ServerVerb::Get(NamedArgs { name, output }) => {
             let servers = client()?.servers().await;
@@ -111,78 +99,49 @@ pub async fn run(
             let Some(server) = all.find(|server| server.name == name || server.id == name) else {
                 bail!("there is no server {name}: `tidings server list` shows all");
             };
-            output::print_response(&server, output, |server, terminal| {
-                render(std::slice::from_ref(server), terminal)
+            output.print(&server, |terminal| {
+                render(std::slice::from_ref(&server), terminal)
             })?;
         }
         ServerVerb::Remove(NamedArgs { name, output }) => {
             let removed = client()?.remove_server(&name).await;
             let removed = removed.with_context(|| format!("cannot remove server {name}"))?;
-            output::print_response(&removed, output, |_, _| {
-                format!("removed server {}\n", printable(&name))
-            })?;
+            output.print_line(&removed, &format!("removed server {name}"))?;
         }
         ServerVerb::Promote(NamedArgs { name, output }) => {
             let promoted = client()?.promote_server(&name).await;
             let promoted = promoted.with_context(|| format!("cannot promote server {name}"))?;
-            output::print_response(&promoted, output, |_, _| {
-                format!("server {} now has a vote\n", printable(&name))
-            })?;
+            output.print_line(&promoted, &format!("server {name} now has a vote"))?;
         }
         ServerVerb::TransferLeader(TransferArgs { to, output }) => {
             let transferred = client()?.transfer_leader(to.as_deref()).await;
             let transferred = transferred.context("cannot transfer the leadership")?;
-            output::print_response(&transferred, output, |transferred, _| {
-                match &transferred.leader {
-                    Some(leader) => format!("server {} is now the leader\n", printable(leader)),
-                    None => "the leader stepped down; the new one is not known yet\n".to_owned(),
-                }
-            })?;
+            let line = match &transferred.leader {
+                Some(leader) => &format!("server {leader} is now the leader"),
+                None => "the leader stepped down; the new one is not known yet",
+            };
+            output.print_line(&transferred, line)?;
         }
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
 /// A table of the servers, sorted by name.
 pub fn render(servers: &[Server], terminal: TerminalStyle) -> String {
-    let or_dash = |text: &str| match text {
-        "" => "-".to_owned(),
-        text => printable(text).into_owned(),
-    };
     let mut servers: Vec<&Server> = servers.iter().collect();
     servers.sort_by(|a, b| a.name.cmp(&b.name));
-    let rows: Vec<Vec<String>> = servers
-        .iter()
-        .map(|server| {
-            let role = printable(&server.role);
-            let role = match server.leader {
-                true => terminal.paint(Style::Green, &format!("{role} (leader)")),
-                false => role.into_owned(),
-            };
-            let last_contact = server.last_contact_ms.map(format_millis);
-            vec![
-                printable(&server.name).into_owned(),
-                role,
-                or_dash(&server.http),
-                or_dash(&server.peer),
-                last_contact.unwrap_or_else(|| "-".to_owned()),
-                server.matched.map_or_else(|| "-".to_owned(), format_number),
-                or_dash(&server.id),
-            ]
+    Table::of(servers)
+        .column("NAME", |it| &it.name)
+        .styled("ROLE", |it| match it.leader {
+            true => terminal.paint(Style::Green, &format!("{} (leader)", printable(&it.role))),
+            false => printable(&it.role).into_owned(),
         })
-        .collect();
-    table(
-        &[
-            "NAME",
-            "ROLE",
-            "HTTP",
-            "PEER",
-            "LAST CONTACT",
-            "LOG INDEX",
-            "ID",
-        ],
-        &rows,
-    )
+        .optional("HTTP", |it| non_empty(&it.http))
+        .optional("PEER", |it| non_empty(&it.peer))
+        .optional("LAST CONTACT", |it| it.last_contact_ms.map(format_millis))
+        .optional("LOG INDEX", |it| it.matched.map(format_number))
+        .optional("ID", |it| non_empty(&it.id))
+        .render()
 }
 
 fn format_millis(millis: u64) -> String {

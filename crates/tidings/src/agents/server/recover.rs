@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use crate::agents::file_owner::return_files_to_owner;
 use crate::terminal::confirmation::confirm;
-use crate::terminal::output::{self, OutputArgs, format_number};
+use crate::terminal::output::{OutputArgs, format_number};
 use crate::terminal::printable::printable;
 
 /// How long another server may take to accept a connection before it counts as lost.
@@ -67,8 +67,7 @@ async fn recover(recovery: Recovery, args: &RecoverArgs) -> anyhow::Result<()> {
         format_number(index)
     );
     if args.dry_run {
-        output::print_response(&response, args.output, |_, _| plan.clone())?;
-        return Ok(());
+        return args.output.print(&response, |_| plan);
     }
     if !args.force {
         check_stopped(&others).await?;
@@ -81,15 +80,14 @@ async fn recover(recovery: Recovery, args: &RecoverArgs) -> anyhow::Result<()> {
     let (timeline, newest) = (recovered.timeline.to_string(), recovered.newest.get());
     response["Timeline"] = json!(timeline);
     response["Newest"] = json!(newest);
-    output::print_response(&response, args.output, |_, _| {
+    args.output.print(&response, |_| {
         format!(
             "removed {removed}: {name} is now the only server\n\
              the timeline has the new id {timeline}, and continues after frame {}\n\
              next: start {name} as before; then start further servers with empty data directories and {name} in peers.join\n",
             format_number(newest)
         )
-    })?;
-    Ok(())
+    })
 }
 
 /// Fails if another server still runs: the cluster may be intact, or that server may have more data.

@@ -2,15 +2,15 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::future::Future;
-use std::io::{self, IsTerminal as _, Write as _};
+use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-use anyhow::Context as _;
+use anyhow::{Context as _, bail};
 use futures_util::{Stream, TryStreamExt as _, stream};
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::ProgressBar;
 use serde::Serialize;
 use tidings_backup::{
     Encryption, SnapshotReader, SnapshotSecret, commands_without_secrets, open_snapshot,
@@ -25,24 +25,12 @@ use tokio::task::JoinHandle;
 
 use crate::agents::archived_frames::ArchivedFrames;
 use crate::failure::UsageError;
+use crate::terminal::progress;
 
 /// Capacity of the pipe between a file and its verification or upload, in bytes.
 const PIPE_BYTES: usize = 256 << 10;
 /// Largest piece of a file that is sent at once, in bytes.
 const CHUNK_BYTES: usize = 64 << 10;
-
-/// A progress bar on standard error; hidden if that is not a terminal.
-pub fn progress_bar(bytes: Option<u64>) -> ProgressBar {
-    let style = |template: &str| {
-        ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar())
-    };
-    match bytes {
-        _ if !io::stderr().is_terminal() => ProgressBar::hidden(),
-        Some(bytes) => ProgressBar::new(bytes)
-            .with_style(style("{bar:30} {bytes}/{total_bytes} {bytes_per_sec}")),
-        None => ProgressBar::new_spinner().with_style(style("{spinner} {bytes} {bytes_per_sec}")),
-    }
-}
 
 /// A verified file.
 #[derive(Debug, Serialize)]
@@ -91,7 +79,7 @@ impl SnapshotFile {
             path: path.to_owned(),
             file,
             secret,
-            bar: progress_bar(metadata.is_file().then_some(metadata.len())),
+            bar: progress::bytes(metadata.is_file().then_some(metadata.len())),
         })
     }
 
@@ -166,59 +154,37 @@ pub fn stream_state(
     })
 }
 
-/// A snapshot from which the secrets are removed while it is received.
-pub struct SecretRemoval {
-    input: DuplexStream,
-    output: DuplexStream,
-    copying: JoinHandle<Result<(), SnapshotFileError>>,
-}
-
-impl SecretRemoval {
-    pub fn start() -> SecretRemoval {
-        let (input, received) = duplex(PIPE_BYTES);
-        let (writer, output) = duplex(PIPE_BYTES);
-        let copying = snapshot_with_changed_records(received, writer, commands_without_secrets);
-        SecretRemoval {
-            input,
-            output,
-            copying: tokio::spawn(copying),
+/// Copies the received chunks of a snapshot to the file, and removes the secrets on the way.
+pub async fn copy_without_secrets(
+    chunks: impl Stream<Item = anyhow::Result<bytes::Bytes>>,
+    file: &mut SnapshotWriter,
+) -> anyhow::Result<()> {
+    let (mut input, received) = duplex(PIPE_BYTES);
+    let (writer, mut output) = duplex(PIPE_BYTES);
+    let copying = snapshot_with_changed_records(received, writer, commands_without_secrets);
+    let copying = tokio::spawn(copying);
+    let receiving = async {
+        let mut chunks = std::pin::pin!(chunks);
+        while let Some(chunk) = chunks.try_next().await? {
+            // Fails if the snapshot is invalid, which the copying reports.
+            if input.write_all(&chunk).await.is_err() {
+                break;
+            }
         }
-    }
-
-    /// Copies the received chunks to the file.
-    pub async fn copy(
-        self,
-        chunks: impl Stream<Item = anyhow::Result<bytes::Bytes>>,
-        file: &mut SnapshotWriter,
-    ) -> anyhow::Result<()> {
-        let SecretRemoval {
-            mut input,
-            mut output,
-            copying,
-        } = self;
-        let receiving = async {
-            let mut chunks = std::pin::pin!(chunks);
-            while let Some(chunk) = chunks.try_next().await? {
-                // Fails if the snapshot is invalid, which the copying reports.
-                if input.write_all(&chunk).await.is_err() {
-                    break;
-                }
-            }
-            drop(input);
-            anyhow::Ok(())
-        };
-        let writing = async {
-            let mut chunk = vec![0; CHUNK_BYTES];
-            loop {
-                match output.read(&mut chunk).await? {
-                    0 => return anyhow::Ok(()),
-                    length => file.write(&chunk[..length]).await?,
-                };
-            }
-        };
-        tokio::try_join!(receiving, writing)?;
-        copying.await?.context("the received snapshot is invalid")
-    }
+        drop(input);
+        anyhow::Ok(())
+    };
+    let writing = async {
+        let mut chunk = vec![0; CHUNK_BYTES];
+        loop {
+            match output.read(&mut chunk).await? {
+                0 => return anyhow::Ok(()),
+                length => file.write(&chunk[..length]).await?,
+            };
+        }
+    };
+    tokio::try_join!(receiving, writing)?;
+    copying.await?.context("the received snapshot is invalid")
 }
 
 /// Writes a snapshot to a temporary file next to its destination and verifies it meanwhile. The file is renamed when it
@@ -239,25 +205,19 @@ impl SnapshotWriter {
         replaces: bool,
         secret: Option<&SnapshotSecret>,
     ) -> anyhow::Result<SnapshotWriter> {
-        let failed = || format!("cannot write {}", path.display());
-        let Some(name) = path.file_name() else {
-            return Err(UsageError::new(format!("{} is not a file name", path.display())).into());
-        };
+        let shown = path.display();
+        let failed = || format!("cannot write {shown}");
+        let invalid = |problem| UsageError::new(format!("{shown} {problem}"));
+        let name = path
+            .file_name()
+            .ok_or_else(|| invalid("is not a file name"))?;
         match fs::symlink_metadata(path) {
             Ok(metadata) if metadata.is_dir() => {
-                return Err(UsageError::new(format!(
-                    "{} is a directory: name a file in it",
-                    path.display()
-                ))
-                .into());
+                bail!(invalid("is a directory: name a file in it"))
             }
-            Ok(_) if !replaces => {
-                return Err(UsageError::new(format!(
-                    "{} already exists: choose another name, or replace it with --force",
-                    path.display()
-                ))
-                .into());
-            }
+            Ok(_) if !replaces => bail!(invalid(
+                "already exists: choose another name, or replace it with --force"
+            )),
             _ => {}
         }
         let partial_path = format!(".{}.{}.part", name.to_string_lossy(), std::process::id());

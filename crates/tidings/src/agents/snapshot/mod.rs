@@ -13,15 +13,18 @@ use tidings_agent::Installation;
 use tidings_client::{Client, SaveFreshness, SaveRequest, StateRestored};
 use tidings_raft::{LogCompression, SnapshotInfo, create_cluster_inspecting_state};
 
-pub use self::file::progress_bar;
-use self::file::{SecretRemoval, SnapshotFile, SnapshotWriter, VerifiedSnapshot};
+use self::file::{SnapshotFile, SnapshotWriter, VerifiedSnapshot};
 use crate::agents::archived_frames::ArchivedFrames;
 use crate::options::connection::Connection;
 use crate::options::snapshot_key::read_snapshot_key;
 use crate::process::interrupt::Interrupt;
 use crate::terminal::confirmation::confirm;
-use crate::terminal::output::{self, Format, OutputArgs, format_bytes, format_number, pluralize};
+use crate::terminal::output::{
+    Format, OutputArgs, format_bytes, format_frames, format_index, format_number, pluralize,
+};
 use crate::terminal::printable::printable;
+use crate::terminal::progress;
+use crate::terminal::table::or_dash;
 
 const WITHOUT_TERMINAL: &str = "a restore changes entries and needs confirmation, but there is no terminal; check the file with `tidings snapshot inspect`, then repeat the command with --yes";
 
@@ -172,14 +175,14 @@ async fn save(args: SaveArgs, client: Client) -> anyhow::Result<()> {
         },
     };
     let mut chunks = client.save_snapshot(request).await.with_context(failed)?;
-    let bar = progress_bar(None);
+    let bar = progress::bytes(None);
     if args.without_secrets {
         let chunks = futures_util::stream::try_unfold(chunks, async |mut chunks| {
             let chunk = chunks.next().await?;
             bar.inc(chunk.as_ref().map_or(0, |chunk| chunk.len() as u64));
             anyhow::Ok(chunk.map(|chunk| (chunk, chunks)))
         });
-        let copied = SecretRemoval::start().copy(chunks, &mut file).await;
+        let copied = file::copy_without_secrets(chunks, &mut file).await;
         copied.with_context(failed)?;
     } else {
         while let Some(chunk) = chunks.next().await.with_context(failed)? {
@@ -191,7 +194,7 @@ async fn save(args: SaveArgs, client: Client) -> anyhow::Result<()> {
     }
     bar.finish_and_clear();
     let saved = file.complete().await.with_context(failed)?;
-    output::print_response(&saved, args.output, |saved, _| {
+    args.output.print(&saved, |_| {
         let hint = match saved.has_secrets && secret.is_none() {
             true => SECRETS_HINT,
             false => "",
@@ -208,13 +211,11 @@ async fn inspect(args: InspectArgs) -> anyhow::Result<()> {
     let secret = read_snapshot_key(args.key_file.as_deref())?;
     let file = SnapshotFile::open(&args.file, secret).await?;
     let verified = file.inspect().await?;
-    let output = match args.json {
-        true => OutputArgs {
-            format: Format::Json,
-        },
-        false => args.output,
-    };
-    output::print_response(&verified, output, |verified, _| details(verified))
+    let mut output = args.output;
+    if args.json {
+        output.format = Format::Json;
+    }
+    output.print(&verified, |_| details(&verified))
 }
 
 async fn restore(args: RestoreArgs, client: Client) -> anyhow::Result<()> {
@@ -232,15 +233,10 @@ async fn restore(args: RestoreArgs, client: Client) -> anyhow::Result<()> {
         );
         confirm(&question, WITHOUT_TERMINAL).await?;
     }
-    let restored = client
-        .restore_snapshot(args.any_timeline, || {
-            file::stream_state(path.clone(), secret.clone())
-        })
-        .await
-        .with_context(|| format!("cannot restore {}", path.display()))?;
-    output::print_response(&restored, args.output, |restored, _| {
-        restore_summary(restored)
-    })
+    let state = || file::stream_state(path.clone(), secret.clone());
+    let restored = client.restore_snapshot(args.any_timeline, state).await;
+    let restored = restored.with_context(|| format!("cannot restore {}", path.display()))?;
+    args.output.print(&restored, |_| restore_summary(&restored))
 }
 
 async fn create_cluster(args: RestoreArgs, data_dir: &Path) -> anyhow::Result<()> {
@@ -252,21 +248,13 @@ async fn create_cluster(args: RestoreArgs, data_dir: &Path) -> anyhow::Result<()
     let file = SnapshotFile::open(&args.file, secret).await?;
     // Afterwards, the restored files would look like those of the first release.
     let installation = Installation::of(data_dir, LogCompression::default());
-    let (info, archived) = file
-        .read_with(|reader| {
-            create_cluster_inspecting_state(data_dir, &node, reader, ArchivedFrames::of)
-        })
-        .await
-        .with_context(|| {
-            format!(
-                "cannot create a cluster from {} in {}",
-                args.file.display(),
-                data_dir.display()
-            )
-        })?;
-    installation
-        .record(data_dir)
-        .with_context(|| format!("cannot write to {}", data_dir.display()))?;
+    let create =
+        |reader| create_cluster_inspecting_state(data_dir, &node, reader, ArchivedFrames::of);
+    let (source, target) = (args.file.display(), data_dir.display());
+    let failed = || format!("cannot create a cluster from {source} in {target}");
+    let (info, archived) = file.read_with(create).await.with_context(failed)?;
+    let recorded = installation.record(data_dir);
+    recorded.with_context(|| format!("cannot write to {target}"))?;
     if let Some(archived) = archived.and_then(|it| it.before(info.oldest)) {
         match archived.last.next() == info.oldest {
             true => eprintln!(
@@ -277,9 +265,8 @@ async fn create_cluster(args: RestoreArgs, data_dir: &Path) -> anyhow::Result<()
             ),
         }
     }
-    output::print_response(&info, args.output, |info, _| {
-        create_summary(info, data_dir, &node)
-    })
+    args.output
+        .print(&info, |_| create_summary(&info, data_dir, &node))
 }
 
 /// The creation time, without fractions of a second.
@@ -293,16 +280,10 @@ fn created_at(info: &SnapshotInfo) -> String {
 
 /// Describes a snapshot in one line.
 fn summary(info: &SnapshotInfo) -> String {
+    let newest = format_index(info.newest);
     let history = match info.segments {
-        0 => format!(
-            "up to frame {}, without the history",
-            format_number(info.newest.get())
-        ),
-        _ => format!(
-            "frames {} to {}",
-            format_number(info.oldest.get()),
-            format_number(info.newest.get())
-        ),
+        0 => format!("up to frame {newest}, without the history"),
+        _ => format_frames(info.oldest, info.newest),
     };
     format!(
         "{}, {history}, created {} by {}, {}",
@@ -315,57 +296,41 @@ fn summary(info: &SnapshotInfo) -> String {
 
 /// Describes a snapshot in detail.
 fn details(verified: &VerifiedSnapshot) -> String {
-    let VerifiedSnapshot {
-        info,
-        has_secrets,
-        archived,
-    } = verified;
+    let info = &verified.info;
     let frames = match info.segments {
         0 => "not included".to_owned(),
         segments => format!(
-            "frames {} to {}, {}, {}",
-            format_number(info.oldest.get()),
-            format_number(info.newest.get()),
+            "{}, {}, {}",
+            format_frames(info.oldest, info.newest),
             pluralize(segments, "segment", "segments"),
             format_bytes(info.history_bytes)
         ),
     };
-    let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
+    let created = format!("{} by {}", created_at(info), printable(&info.node));
+    let entries = pluralize(info.entries, "entry", "entries");
+    let (state, file) = (
+        format_bytes(info.state_bytes),
+        format_bytes(info.file_bytes),
+    );
+    let secrets = match verified.has_secrets {
+        true => "of webhooks or applications",
+        false => "none",
+    };
     let mut text = String::new();
     for (name, value) in [
-        (
-            "created",
-            format!("{} by {}", created_at(info), printable(&info.node)),
-        ),
-        ("timeline", or_dash(info.timeline.map(|id| id.to_string()))),
-        ("newest frame", format_number(info.newest.get())),
-        (
-            "state",
-            format!(
-                "{}, {}",
-                pluralize(info.entries, "entry", "entries"),
-                format_bytes(info.state_bytes)
-            ),
-        ),
+        ("created", created),
+        ("timeline", or_dash(info.timeline)),
+        ("newest frame", format_index(info.newest)),
+        ("state", format!("{entries}, {state}")),
         ("history", frames),
-        (
-            "secrets",
-            match has_secrets {
-                true => "of webhooks or applications",
-                false => "none",
-            }
-            .to_owned(),
-        ),
+        ("secrets", secrets.to_owned()),
         ("log entry", or_dash(info.entry.map(format_number))),
         ("servers", printable(&info.servers.join(", ")).into_owned()),
-        (
-            "file",
-            format!("{}, complete", format_bytes(info.file_bytes)),
-        ),
+        ("file", format!("{file}, complete")),
     ] {
         let _ = writeln!(text, "{name:14}{value}");
     }
-    if let Some(archived) = archived {
+    if let Some(archived) = &verified.archived {
         let _ = writeln!(text, "{:14}{archived}", "not included");
     }
     text

@@ -11,8 +11,8 @@ use tidings_store::DataDir;
 
 use crate::agents::archive::check_text;
 use crate::agents::archived_frames::ArchivedFrames;
-use crate::agents::snapshot::progress_bar;
 use crate::options::archive_location::configured_bucket;
+use crate::terminal::progress;
 
 /// The frames of a data directory that are in the archive.
 #[derive(Serialize)]
@@ -42,7 +42,7 @@ impl ArchivedPart {
         let Some(frames) = ArchivedFrames::of(&state) else {
             return Ok(None);
         };
-        let bar = progress_bar(Some(Catalog::of(&state).totals().object_bytes));
+        let bar = progress::bytes(Some(Catalog::of(&state).totals().object_bytes));
         let checked = bucket.map(|it| check_catalog(&*it, &state, &|bytes| bar.inc(bytes)));
         bar.finish_and_clear();
         let checked = checked.transpose()?;

@@ -10,22 +10,24 @@
 //! search continues on the other servers.
 
 use std::fmt::Write as _;
-use std::io::{self, IsTerminal as _};
 use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use futures_util::future::join_all;
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::ProgressBar;
+use serde::Serialize;
 use serde_json::json;
 use tidings_api_types::ErrorCode;
 use tidings_client::{Client, ClientError, DigestRequest, Digests};
 use tidings_event::Index;
 
 use crate::agents::verify::args::VerifyArgs;
-use crate::terminal::output::{self, Format, format_number};
+use crate::process::exit_code::exit_code;
+use crate::terminal::output::{self, Format, format_frames, format_index};
 use crate::terminal::printable::printable;
-use crate::terminal::table::table;
+use crate::terminal::progress;
+use crate::terminal::table::Table;
 
 /// Frames per digest if servers read their lines. Such a step takes little time, however long the lines are.
 const LINE_STEP_FRAMES: u64 = 1024;
@@ -51,6 +53,8 @@ struct ComparedServer {
 }
 
 /// A server that did not respond, and is not compared.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
 struct SkippedServer {
     name: String,
     reason: String,
@@ -90,16 +94,12 @@ struct DifferingStep {
 pub async fn run(args: VerifyArgs, client: Client) -> anyhow::Result<ExitCode> {
     let (servers, skipped) = connect_to_all(&client).await?;
     let reads_lines = !args.quick;
-    let timelines_differ = servers
-        .windows(2)
-        .any(|pair| pair[0].timeline != pair[1].timeline);
+    let timelines_differ = !all_equal(servers.iter().map(|server| &server.timeline));
     let mut range = (Index::ZERO, Index::ZERO);
     let (mut difference, mut archive_fault) = (None, None);
     if servers.len() > 1 && !timelines_differ {
         (range, difference) = compare(&servers, reads_lines, &mut archive_fault).await?;
     }
-    let all_same =
-        difference.is_none() && !timelines_differ && skipped.is_empty() && archive_fault.is_none();
     let report = Report {
         servers: &servers,
         skipped: &skipped,
@@ -112,11 +112,8 @@ pub async fn run(args: VerifyArgs, client: Client) -> anyhow::Result<ExitCode> {
         Format::Text => report.text(),
         Format::Json => report.json(),
     };
-    output::print(&text).context("cannot write to standard output")?;
-    Ok(match all_same {
-        true => ExitCode::SUCCESS,
-        false => ExitCode::FAILURE,
-    })
+    output::print(&text)?;
+    Ok(exit_code(report.is_same()))
 }
 
 /// Connects to all servers of the cluster. Returns those that respond and those that do not.
@@ -175,7 +172,7 @@ async fn compare(
     let to = newest.unwrap_or(Index::ZERO);
     let oldest = servers.iter().map(|server| server.oldest).max();
     let mut from = oldest.unwrap_or(Index::ZERO);
-    let bar = progress(from, to);
+    let bar = progress::frames((to.get() + 1).saturating_sub(from.get()));
     let mut restarts = 0;
     loop {
         let range = Range {
@@ -220,15 +217,6 @@ fn refusal(error: &anyhow::Error, wanted: &ErrorCode) -> Option<String> {
     })
 }
 
-fn progress(from: Index, to: Index) -> ProgressBar {
-    if !io::stderr().is_terminal() {
-        return ProgressBar::hidden();
-    }
-    let style = ProgressStyle::with_template("{bar:30} {pos}/{len} frames");
-    let frames = (to.get() + 1).saturating_sub(from.get());
-    ProgressBar::new(frames).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
-}
-
 /// Finds the first frame that differs.
 async fn first_difference(
     servers: &[ComparedServer],
@@ -241,25 +229,19 @@ async fn first_difference(
     };
     let damaged_at = step.damaged.iter().flatten().map(|(index, _)| *index).min();
     let Some(index) = damaged_at else {
+        let frame = |digest| ServerFrame {
+            digest: Some(digest),
+            damage: None,
+        };
         return Ok(Some(Difference {
             index: Index(step.from),
-            found: step
-                .digests
-                .into_iter()
-                .map(|digest| ServerFrame {
-                    digest: Some(digest),
-                    damage: None,
-                })
-                .collect(),
+            found: step.digests.into_iter().map(frame).collect(),
         }));
     };
     // The servers without damage in this step may differ earlier, and have the correct digest of the damaged line.
-    let is_intact: Vec<bool> = step.damaged.iter().map(Option::is_none).collect();
-    let intact: Vec<&ComparedServer> = all
-        .iter()
-        .zip(&is_intact)
-        .filter_map(|(server, is_intact)| is_intact.then_some(*server))
-        .collect();
+    let intact = servers.iter().zip(&step.damaged);
+    let intact = intact.filter_map(|(server, damaged)| damaged.is_none().then_some(server));
+    let intact: Vec<&ComparedServer> = intact.collect();
     let up_to_it = Range {
         from: step.from,
         to: index,
@@ -304,12 +286,10 @@ async fn find_differing_step(
     bar: &ProgressBar,
 ) -> anyhow::Result<Option<DifferingStep>> {
     let (begin, mut next, mut last) = (range.from, range.from, range.to);
+    let frames = (last + 1).saturating_sub(next);
     let mut step = match range.reads_lines {
         true => LINE_STEP_FRAMES,
-        false => (last + 1)
-            .saturating_sub(next)
-            .div_ceil(STEPS_PER_REQUEST)
-            .max(1),
+        false => frames.div_ceil(STEPS_PER_REQUEST).max(1),
     };
     while next <= last {
         let request = DigestRequest {
@@ -319,20 +299,14 @@ async fn find_differing_step(
             reads_lines: range.reads_lines,
         };
         let responses = digests_of_all(servers, request).await?;
-        let steps = responses
-            .iter()
-            .map(|response| response.digests.len())
-            .min();
-        let steps = steps.unwrap_or(0);
+        let steps = responses.iter().map(|response| response.digests.len());
+        let steps = steps.min().unwrap_or(0);
         anyhow::ensure!(
             steps > 0,
             "a server no longer retains frame {next}; try again"
         );
-        let differs = |at: &usize| {
-            let digests = responses.iter().map(|response| &response.digests[*at]);
-            !all_equal(digests)
-        };
-        let Some(at) = (0..steps).find(differs) else {
+        let digests_at = |at: usize| responses.iter().map(move |it| &it.digests[at]);
+        let Some(at) = (0..steps).find(|at| !all_equal(digests_at(*at))) else {
             next = next.saturating_add(step.saturating_mul(steps as u64));
             bar.set_position(next - begin);
             continue;
@@ -348,10 +322,7 @@ async fn find_differing_step(
         if step == 1 || damaged.iter().any(Option::is_some) {
             return Ok(Some(DifferingStep {
                 from: next,
-                digests: responses
-                    .iter()
-                    .map(|response| response.digests[at].clone())
-                    .collect(),
+                digests: digests_at(at).cloned().collect(),
                 damaged,
             }));
         }
@@ -360,9 +331,9 @@ async fn find_differing_step(
     Ok(None)
 }
 
-fn all_equal<'a>(mut digests: impl Iterator<Item = &'a String>) -> bool {
-    let first = digests.next();
-    digests.all(|digest| Some(digest) == first)
+fn all_equal<T: PartialEq>(mut values: impl Iterator<Item = T>) -> bool {
+    let first = values.next();
+    values.all(|value| Some(value) == first)
 }
 
 async fn digests_of_all(
@@ -406,25 +377,19 @@ struct Report<'a> {
 }
 
 impl Report<'_> {
+    /// Whether all servers were compared, and have the same history.
+    fn is_same(&self) -> bool {
+        let is_complete = self.skipped.is_empty() && self.archive_fault.is_none();
+        is_complete && self.difference.is_none() && !self.timelines_differ
+    }
     fn text(&self) -> String {
-        let mut text = String::new();
-        let rows: Vec<Vec<String>> = self
-            .servers
-            .iter()
-            .map(|server| {
-                vec![
-                    printable(&server.name).into_owned(),
-                    printable(&server.http).into_owned(),
-                    format_number(server.oldest.get()),
-                    format_number(server.newest.get()),
-                    printable(server.timeline.as_deref().unwrap_or("-")).into_owned(),
-                ]
-            })
-            .collect();
-        text.push_str(&table(
-            &["SERVER", "HTTP", "OLDEST", "NEWEST", "TIMELINE"],
-            &rows,
-        ));
+        let mut text = Table::of(self.servers)
+            .column("SERVER", |it| &it.name)
+            .column("HTTP", |it| &it.http)
+            .column("OLDEST", |it| format_index(it.oldest))
+            .column("NEWEST", |it| format_index(it.newest))
+            .optional("TIMELINE", |it| it.timeline.as_ref())
+            .render();
         for skipped in self.skipped {
             let (name, reason) = (printable(&skipped.name), printable(&skipped.reason));
             let _ = writeln!(text, "skipped {name}: {reason}");
@@ -447,14 +412,9 @@ impl Report<'_> {
             }
             None if from > to && self.archive_fault.is_some() => {}
             None => {
-                let _ = writeln!(
-                    text,
-                    "{}{} servers have the same frames {} to {}",
-                    self.archive_fault.map_or("ok: ", |_| ""),
-                    self.servers.len(),
-                    format_number(from.get()),
-                    format_number(to.get())
-                );
+                let ok = self.archive_fault.map_or("ok: ", |_| "");
+let (count, frames) = (self.servers.len(), format_frames(from, to));
+let _ = writeln!(text, "{ok}{count} servers have the same {frames}");
             }
         }
         text
@@ -463,20 +423,11 @@ impl Report<'_> {
     fn push_difference(&self, difference: &Difference, text: &mut String) {
         let index = difference.index;
         let _ = writeln!(text, "frame {index} is the first that differs:");
-        let rows: Vec<Vec<String>> = self
-            .servers
-            .iter()
-            .zip(&difference.found)
-            .map(|(server, found)| {
-                let damage = found.damage.as_deref().unwrap_or("");
-                vec![
-                    format!("  {}", printable(&server.name)),
-                    printable(found.digest.as_deref().unwrap_or("-")).into_owned(),
-                    printable(damage).into_owned(),
-                ]
-            })
-            .collect();
-        text.push_str(&table(&["  SERVER", "SHA-256", ""], &rows));
+        *text += &Table::of(self.servers.iter().zip(&difference.found))
+            .column("  SERVER", |(server, _)| format!("  {}", server.name))
+            .optional("SHA-256", |(_, found)| found.digest.as_ref())
+            .column("", |(_, found)| found.damage.as_deref().unwrap_or(""))
+            .render();
         if difference.found.iter().any(|found| found.damage.is_some()) {
             text.push_str(
                 "hint: a server with damaged files stops; reset it with `tidings rebuild`, then it copies its data from the others\n",
@@ -486,38 +437,23 @@ impl Report<'_> {
 
     fn json(&self) -> String {
         let (from, to) = self.range;
-        let servers: Vec<_> = self
-            .servers
-            .iter()
-            .enumerate()
-            .map(|(at, server)| {
-                let found = self.difference.map(|difference| &difference.found[at]);
-                json!({
-                    "Name": server.name,
-                    "Http": server.http,
-                    "Timeline": server.timeline,
-                    "Oldest": server.oldest.get(),
-                    "Newest": server.newest.get(),
-                    "Digest": found.and_then(|found| found.digest.as_ref()),
-                    "Damage": found.and_then(|found| found.damage.as_ref()),
-                })
+        let servers = self.servers.iter().enumerate().map(|(at, server)| {
+            let found = self.difference.map(|difference| &difference.found[at]);
+            json!({
+                "Name": server.name, "Http": server.http, "Timeline": server.timeline,
+                "Oldest": server.oldest, "Newest": server.newest,
+                "Digest": found.and_then(|found| found.digest.as_ref()),
+                "Damage": found.and_then(|found| found.damage.as_ref()),
             })
-            .collect();
-        let skipped: Vec<_> = self
-            .skipped
-            .iter()
-            .map(|skipped| json!({ "Name": skipped.name, "Reason": skipped.reason }))
-            .collect();
-        let first = self.difference.map(|difference| difference.index.get());
-        let all_same = first.is_none() && !self.timelines_differ && skipped.is_empty();
+        });
         let report = json!({
-            "Same": all_same && self.archive_fault.is_none(),
+            "Same": self.is_same(),
             "ArchiveFault": self.archive_fault,
-            "From": from.get(),
-            "To": to.get(),
-            "FirstDifference": first,
-            "Servers": servers,
-            "NotCompared": skipped,
+            "From": from,
+            "To": to,
+            "FirstDifference": self.difference.map(|difference| difference.index),
+            "Servers": servers.collect::<Vec<_>>(),
+            "NotCompared": self.skipped,
         });
         format!("{report}\n")
     }

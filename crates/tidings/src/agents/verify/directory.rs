@@ -1,30 +1,25 @@
 //! `tidings verify --data-dir`: checks a data directory without an agent.
 
 use std::fmt::Write as _;
-use std::io::{self, IsTerminal as _};
 use std::process::ExitCode;
 
-use anyhow::Context as _;
-use indicatif::{ProgressBar, ProgressStyle};
+use anyhow::{Context as _, bail};
 use serde_json::{Value, json};
 use tidings_store::{Fault, VerifyReport};
 
 use crate::agents::verify::archived_part::ArchivedPart;
 use crate::agents::verify::args::VerifyArgs;
 use crate::failure::UsageError;
+use crate::process::exit_code::exit_code;
 use crate::terminal::output::{self, Format, format_bytes, pluralize};
+use crate::terminal::progress;
 
 pub fn run(args: &VerifyArgs) -> anyhow::Result<ExitCode> {
     // clap requires --data-dir unless --cluster is given.
     let Some(data_dir) = &args.data_dir else {
-        return Err(UsageError::new("give the data directory with --data-dir").into());
+        bail!(UsageError::new("give the data directory with --data-dir"));
     };
-    let bar = if io::stderr().is_terminal() {
-        let style = ProgressStyle::with_template("{bar:30} {bytes}/{total_bytes} {msg}");
-        ProgressBar::new(0).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
-    } else {
-        ProgressBar::hidden()
-    };
+    let bar = progress::bar(Some(0), "{bar:30} {bytes}/{total_bytes} {msg}");
     let report = tidings_store::verify(data_dir, &mut |progress| {
         bar.set_length(progress.bytes_total);
         bar.set_position(progress.bytes_done);
@@ -59,12 +54,8 @@ pub fn run(args: &VerifyArgs) -> anyhow::Result<ExitCode> {
             format!("{json}\n")
         }
     };
-    output::print(&text).context("cannot write to standard output")?;
-    Ok(if is_ok {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    })
+    output::print(&text)?;
+    Ok(exit_code(is_ok))
 }
 
 fn render(report: &VerifyReport) -> String {
@@ -107,13 +98,8 @@ fn to_json(report: &VerifyReport) -> Value {
 }
 
 fn push_fault(label: &str, fault: &Fault, text: &mut String) {
-    let _ = writeln!(
-        text,
-        "{label}: {} at byte {}: {}",
-        fault.path.display(),
-        fault.offset,
-        fault.what
-    );
+    let (path, offset, what) = (fault.path.display(), fault.offset, &fault.what);
+    let _ = writeln!(text, "{label}: {path} at byte {offset}: {what}");
     if !fault.help.is_empty() {
         let _ = writeln!(text, "hint: {}", fault.help);
     }

@@ -7,12 +7,11 @@
 //! ```
 
 use std::fmt::Write as _;
-use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::Context as _;
-use indicatif::{ProgressBar, ProgressStyle};
+use serde::Serialize;
 use serde_json::json;
 use tidings_api_types::ErrorCode;
 use tidings_archive::ArchiveConfig;
@@ -25,8 +24,10 @@ use crate::agents::verify::args::VerifyArgs;
 use crate::agents::verify::cluster::digests_with_retry;
 use crate::failure::UsageError;
 use crate::options::archive_location::configured_bucket;
-use crate::terminal::output::{self, Format, format_number};
+use crate::process::exit_code::exit_code;
+use crate::terminal::output::{self, Format, format_frames, format_index};
 use crate::terminal::printable::printable;
+use crate::terminal::progress;
 
 /// Bytes of a data directory that are read at a time.
 const READ_BYTES: usize = 1 << 20;
@@ -43,7 +44,7 @@ enum Source {
     },
 }
 
-/// What a head says about a history.
+/// The result of checking a history against a head.
 #[derive(Debug, PartialEq, Eq)]
 enum Verdict {
     /// The frames are the same as when the head was made.
@@ -58,7 +59,8 @@ enum Verdict {
     Removed { oldest: Index },
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "PascalCase")]
 struct ChangedSegment {
     first: Index,
     last: Index,
@@ -78,7 +80,7 @@ pub async fn run(
     };
     let Some(head) = head else {
         let head = source.head(args.seal).await?;
-        output::print(&format!("{}\n", serde_json::to_string(&head)?))?;
+        output::write(&format!("{}\n", serde_json::to_string(&head)?))?;
         return Ok(ExitCode::SUCCESS);
     };
     let chain = source.chain().await?;
@@ -87,11 +89,8 @@ pub async fn run(
         Format::Text => verdict.text(&head, &chain, args.quick),
         Format::Json => verdict.json(&head),
     };
-    output::print(&text)?;
-    Ok(match verdict {
-        Verdict::Same { .. } => ExitCode::SUCCESS,
-        _ => ExitCode::FAILURE,
-    })
+    output::write(&text)?;
+    Ok(exit_code(matches!(verdict, Verdict::Same { .. })))
 }
 
 fn read_head(file: &Path) -> anyhow::Result<HistoryHead> {
@@ -195,7 +194,7 @@ impl Source {
                     match hasher.read(&*history, READ_BYTES) {
                         Ok(None) => {}
                         Ok(Some(digest)) => return Ok(Ok(digest)),
-                        // That proves nothing about the history.
+                        // An unreachable archive is no evidence that the history was changed.
                         Err(
                             error @ HistoryError::Archive {
                                 failure: ArchiveFailure::Unreachable,
@@ -238,7 +237,7 @@ async fn check(
     let covered = links.partition_point(|link| link.index <= head.index);
     let mut changed = Vec::new();
     if !quick {
-        let bar = progress(start.index, head.index);
+        let bar = progress::frames(head.index.get() - start.index.get());
         for pair in links[..covered].windows(2) {
             let (first, last) = (pair[0].index.next(), pair[1].index);
             let unreadable = match source.digest(first, last).await? {
@@ -268,26 +267,16 @@ async fn check(
     })
 }
 
-fn progress(from: Index, to: Index) -> ProgressBar {
-    if !io::stderr().is_terminal() {
-        return ProgressBar::hidden();
-    }
-    let style = ProgressStyle::with_template("{bar:30} {pos}/{len} frames");
-    ProgressBar::new(to.get() - from.get())
-        .with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
-}
-
 // === impl Verdict ===
 
 impl Verdict {
     fn text(&self, head: &HistoryHead, chain: &HistoryLinks, quick: bool) -> String {
-        let number = |index: Index| format_number(index.get());
-        let (to, time) = (number(head.index), printable(&head.time));
+        let (to, time) = (format_index(head.index), printable(&head.time));
         let mut text = String::new();
         let _ = match self {
             Verdict::Same { from, .. } => {
                 if *from > head.first {
-                    let removed = number(from.previous());
+                    let removed = format_index(from.previous());
                     let _ = writeln!(
                         text,
                         "note: retention has removed the frames up to {removed}, which can no longer be checked"
@@ -298,7 +287,7 @@ impl Verdict {
                         "note: the timeline has a new ID: it was restored from a snapshot\n",
                     );
                 }
-                let from = number(*from);
+                let from = format_index(*from);
                 match quick {
                     false => writeln!(text, "ok: frames {from} to {to} are the same as at {time}"),
                     true => writeln!(
@@ -309,18 +298,12 @@ impl Verdict {
             }
             Verdict::Changed(changed) => {
                 for segment in changed.iter().take(CHANGED_MAX) {
-                    let (first, last) = (number(segment.first), number(segment.last));
-                    let _ = match &segment.unreadable {
-                        None => writeln!(
-                            text,
-                            "fault: frames {first} to {last} were changed after they were recorded"
-                        ),
-                        Some(reason) => writeln!(
-                            text,
-                            "fault: frames {first} to {last} cannot be read: {}",
-                            printable(reason)
-                        ),
+                    let frames = format_frames(segment.first, segment.last);
+                    let fault = match &segment.unreadable {
+                        None => "were changed after they were recorded",
+                        Some(reason) => &format!("cannot be read: {}", printable(reason)),
                     };
+                    let _ = writeln!(text, "fault: {frames} {fault}");
                 }
                 let segments = output::pluralize(changed.len() as u64, "segment", "segments");
                 writeln!(
@@ -340,12 +323,12 @@ impl Verdict {
             Verdict::Shorter { end } => writeln!(
                 text,
                 "fault: the head covers the frames up to {to}, but the digests end at {}\nhint: if this server has just started, try again later; otherwise the end of the history was removed",
-                number(*end)
+                format_index(*end)
             ),
             Verdict::Removed { oldest } => writeln!(
                 text,
                 "nothing to check: retention has removed all frames that the head covers; the oldest is now {}\nhint: make new heads more often than retention removes frames",
-                number(*oldest)
+                format_index(*oldest)
             ),
         };
         text
@@ -363,10 +346,6 @@ impl Verdict {
             Verdict::Changed(changed) => &changed[..],
             _ => &[],
         };
-        let changed: Vec<_> = changed
-            .iter()
-            .map(|it| json!({ "First": it.first, "Last": it.last, "Unreadable": it.unreadable }))
-            .collect();
         let result = json!({
             "Same": result == "same",
             "Result": result,

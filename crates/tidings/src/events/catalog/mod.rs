@@ -3,9 +3,8 @@
 mod register;
 
 use std::fmt::Write as _;
-use std::process::ExitCode;
 
-use anyhow::{Context as _, bail};
+use anyhow::bail;
 use clap::Args;
 use serde_json::{Value, json};
 use tidings_api_types::catalog::RegisteredType;
@@ -14,7 +13,7 @@ use tidings_gluster::{Catalog, EventType, Group, ValueForm, matches_pattern};
 
 use crate::terminal::output::{self, Format, Style, TerminalStyle};
 use crate::terminal::printable::printable;
-use crate::terminal::table::{printable_row, table};
+use crate::terminal::table::{Table, labelled};
 use register::{CatalogVerb, SearchArgs};
 
 /// Describe event types, or register one.
@@ -34,7 +33,7 @@ enum CatalogEntry<'a> {
     Registered(&'a RegisteredType),
 }
 
-pub async fn run(args: CatalogArgs, client: Client) -> anyhow::Result<ExitCode> {
+pub async fn run(args: CatalogArgs, client: Client) -> anyhow::Result<()> {
     match args.verb {
         None => search(args.search, &client).await,
         Some(CatalogVerb::List(args)) => search(args, &client).await,
@@ -43,7 +42,7 @@ pub async fn run(args: CatalogArgs, client: Client) -> anyhow::Result<ExitCode> 
     }
 }
 
-async fn search(args: SearchArgs, client: &Client) -> anyhow::Result<ExitCode> {
+async fn search(args: SearchArgs, client: &Client) -> anyhow::Result<()> {
     let is_json = args.json || args.output == Format::Json;
     let pattern = args.pattern.as_deref().unwrap_or("*");
     // The types of GlusterFS are built in, so they can be shown without an agent.
@@ -54,6 +53,7 @@ async fn search(args: SearchArgs, client: &Client) -> anyhow::Result<ExitCode> {
         Vec::new()
     });
     let found = find(pattern, &registered);
+    let terminal = TerminalStyle::for_stdout();
     let text = match &found[..] {
         [] if !is_json => {
             bail!("no event type or topic matches {pattern}; `tidings catalog` lists all")
@@ -62,16 +62,11 @@ async fn search(args: SearchArgs, client: &Client) -> anyhow::Result<ExitCode> {
             let all: Vec<Value> = found.iter().map(|entry| entry.to_json()).collect();
             format!("{}\n", Value::from(all))
         }
-        [CatalogEntry::Gluster(event_type)] => {
-            render_gluster(event_type, TerminalStyle::for_stdout())
-        }
-        [CatalogEntry::Registered(event_type)] => {
-            render_registered(event_type, TerminalStyle::for_stdout())
-        }
+        [CatalogEntry::Gluster(event_type)] => render_gluster(event_type, terminal),
+        [CatalogEntry::Registered(event_type)] => render_registered(event_type, terminal),
         found => render_all(found),
     };
-    output::print(&text).context("cannot write to standard output")?;
-    Ok(ExitCode::SUCCESS)
+    output::print(&text)
 }
 
 fn find<'a>(pattern: &str, registered: &'a [RegisteredType]) -> Vec<CatalogEntry<'a>> {
@@ -134,17 +129,15 @@ impl CatalogEntry<'_> {
 }
 
 fn render_all(entries: &[CatalogEntry<'_>]) -> String {
-    let rows: Vec<Vec<String>> = entries
-        .iter()
-        .map(|entry| {
-            let number = match entry {
-                CatalogEntry::Gluster(event_type) => event_type.number.to_string(),
-                CatalogEntry::Registered(_) => "-".to_owned(),
-            };
-            printable_row([&number, entry.name(), entry.topic(), entry.description()])
+    Table::of(entries)
+        .optional("NUMBER", |entry| match entry {
+            CatalogEntry::Gluster(event_type) => Some(event_type.number),
+            CatalogEntry::Registered(_) => None,
         })
-        .collect();
-    table(&["NUMBER", "TYPE", "TOPIC", "DESCRIPTION"], &rows)
+        .column("TYPE", CatalogEntry::name)
+        .column("TOPIC", CatalogEntry::topic)
+        .column("DESCRIPTION", CatalogEntry::description)
+        .render()
 }
 
 fn render_registered(event_type: &RegisteredType, terminal: TerminalStyle) -> String {
@@ -158,21 +151,10 @@ fn render_registered(event_type: &RegisteredType, terminal: TerminalStyle) -> St
         (_, false) => "described by this schema, but not checked",
     };
     let rules = event_type.rules.as_object().into_iter().flatten();
-    let rules = rules.map(|(name, rule)| {
-        let text = rule
-            .as_str()
-            .map_or_else(|| rule.to_string(), str::to_owned);
-        (name.as_str(), text)
-    });
-    let rows = [("topic", event_type.topic.clone())]
-        .into_iter()
-        .chain(rules);
-    for (name, value) in rows.chain([("payload", payload.to_owned())]) {
-        let (name, value) = (printable(name), printable(&value));
-        let name = terminal.paint(Style::Dim, &format!("{name:<11}"));
-        // Writing to a String cannot fail.
-        let _ = writeln!(text, "  {name}  {value}");
-    }
+    let mut fields = vec![("topic", event_type.topic.clone())];
+    fields.extend(rules.map(|(name, rule)| (name.as_str(), output::format_json(rule))));
+    fields.push(("payload", payload.to_owned()));
+    text += &labelled(fields, 11, terminal);
     if !event_type.schema.is_null() {
         // JSON escapes newlines in the texts of the schema.
         let _ = writeln!(text, "{:#}", event_type.schema);
@@ -188,31 +170,19 @@ fn render_gluster(event: &EventType, terminal: TerminalStyle) -> String {
             "each server that sees it; recorded as one event, see `tidings reporters INDEX`"
         }
     };
-    let attributes: Vec<String> = event
-        .attributes
-        .iter()
-        .map(|attribute| match format_of(attribute.form) {
-            None => attribute.name.clone(),
-            Some(format) => format!("{} ({format})", attribute.name),
-        })
-        .collect();
-    let mut text = format!(
-        "{}\n{}\n",
-        terminal.paint(Style::Bold, &event.name),
-        event.means
-    );
-    for (name, value) in [
+    let attributes = event.attributes.iter().map(|it| match format_of(it.form) {
+        None => it.name.clone(),
+        Some(format) => format!("{} ({format})", it.name),
+    });
+    let fields = [
         ("number", event.number.to_string()),
         ("topic", event.topic.clone()),
         ("key", event.keys.join(", or ")),
-        ("attributes", attributes.join(", ")),
+        ("attributes", attributes.collect::<Vec<_>>().join(", ")),
         ("reported by", reported_by.to_owned()),
-    ] {
-        let name = terminal.paint(Style::Dim, &format!("{name:<11}"));
-        // Writing to a String cannot fail.
-        let _ = writeln!(text, "  {name}  {value}");
-    }
-    text
+    ];
+    let name = terminal.paint(Style::Bold, &event.name);
+    format!("{name}\n{}\n", event.means) + &labelled(fields, 11, terminal)
 }
 
 /// The format of a value, unless it is free text.

@@ -1,7 +1,5 @@
 //! `tidings catalog register` and `remove`: event types that programs define.
 
-use std::process::ExitCode;
-
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use serde_json::{Map, Value, json};
@@ -9,7 +7,7 @@ use tidings_api_types::catalog::RegisteredType;
 use tidings_client::Client;
 
 use crate::events::publish::read_payload;
-use crate::terminal::output::{self, Format, OutputArgs};
+use crate::terminal::output::{Format, OutputArgs};
 use crate::terminal::printable::printable;
 
 /// Verbs for the catalog.
@@ -133,7 +131,7 @@ impl RegisterArgs {
     }
 }
 
-pub async fn register(args: RegisterArgs, client: &Client) -> anyhow::Result<ExitCode> {
+pub async fn register(args: RegisterArgs, client: &Client) -> anyhow::Result<()> {
     let name = full_name(&args.topic, &args.event_type);
     let rules = args.rules()?;
     let event_type = RegisteredType {
@@ -148,21 +146,18 @@ pub async fn register(args: RegisterArgs, client: &Client) -> anyhow::Result<Exi
     let registered = client.register_type(&args.topic, &args.event_type, &event_type);
     let registered = registered.await;
     let registered = registered.with_context(|| format!("cannot register event type {name}"))?;
-    output::print_response(&registered, args.output, |_, _| match args.check {
+    args.output.print(&registered, |_| match args.check {
         true => format!("registered event type {name}; payloads are checked\n"),
         false => format!("registered event type {name}\n"),
-    })?;
-    Ok(ExitCode::SUCCESS)
+    })
 }
 
-pub async fn remove(args: RemoveArgs, client: &Client) -> anyhow::Result<ExitCode> {
+pub async fn remove(args: RemoveArgs, client: &Client) -> anyhow::Result<()> {
     let name = full_name(&args.topic, &args.event_type);
     let removed = client.delete_type(&args.topic, &args.event_type).await;
     let removed = removed.with_context(|| format!("cannot remove event type {name}"))?;
-    output::print_response(&removed, args.output, |_, _| {
-        format!("removed event type {name}\n")
-    })?;
-    Ok(ExitCode::SUCCESS)
+    let line = format!("removed event type {name}");
+    args.output.print_line(&removed, &line)
 }
 
 fn full_name(topic: &str, event_type: &str) -> String {

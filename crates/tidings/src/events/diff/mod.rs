@@ -2,14 +2,12 @@
 
 mod render;
 
-use std::process::ExitCode;
-
 use anyhow::Context as _;
 use clap::Args;
 use tidings_client::{Client, DiffRequest, Moment};
 
 use crate::options::moment::{SEARCH_TIME_MAX, parse_moment};
-use crate::terminal::output::{self, OutputArgs};
+use crate::terminal::output::OutputArgs;
 use crate::terminal::search_progress::with_spinner;
 
 #[derive(Args, Debug)]
@@ -38,7 +36,7 @@ fn parse_object(text: &str) -> Result<(String, String), &'static str> {
     }
 }
 
-pub async fn run(args: DiffArgs, client: Client) -> anyhow::Result<ExitCode> {
+pub async fn run(args: DiffArgs, client: Client) -> anyhow::Result<()> {
     let (topic, key) = &args.object;
     let mut request = DiffRequest::new(topic, key);
     (request.from, request.to) = (args.from, args.to);
@@ -46,6 +44,6 @@ pub async fn run(args: DiffArgs, client: Client) -> anyhow::Result<ExitCode> {
     request.timeout = Some(SEARCH_TIME_MAX);
     let diff = with_spinner(client.diff(&request)).await;
     let diff = diff.with_context(|| format!("cannot compare the versions of {topic}:{key}"))?;
-    output::print_response(&diff, args.output, render::diff_text)?;
-    Ok(ExitCode::SUCCESS)
+    args.output
+        .print(&diff, |terminal| render::diff_text(&diff, terminal))
 }

@@ -79,11 +79,7 @@ impl Lines {
     /// Adds a line. All text passes through here, so that none can control the terminal.
     fn push(&mut self, parts: &[(Option<Style>, &str)]) {
         for (style, part) in parts {
-            let part = printable(part);
-            match style {
-                Some(style) => self.text.push_str(&self.terminal.paint(*style, &part)),
-                None => self.text.push_str(&part),
-            }
+            self.text += &self.terminal.paint_if(*style, &printable(part));
         }
         self.text.push('\n');
     }
@@ -129,11 +125,8 @@ impl Lines {
                 continue;
             }
             let head = if number == 0 { 0 } else { CONTEXT_LINES };
-            let tail = if number + 1 == runs.len() {
-                0
-            } else {
-                CONTEXT_LINES
-            };
+            let is_last = number + 1 == runs.len();
+            let tail = if is_last { 0 } else { CONTEXT_LINES };
             for (at, line) in run.iter().filter_map(|pair| pair.0).enumerate() {
                 if at < head || at + tail >= run.len() {
                     self.push(&[(None, "      "), (None, line)]);

@@ -2,10 +2,9 @@
 
 mod render;
 
-use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, bail};
 use clap::Args;
 use serde_json::Value;
 use tidings_client::Client;
@@ -56,18 +55,17 @@ fn parse_subject(text: &str) -> Result<Subject, &'static str> {
     }
 }
 
-pub async fn run(args: ExplainArgs, client: Client) -> anyhow::Result<ExitCode> {
+pub async fn run(args: ExplainArgs, client: Client) -> anyhow::Result<()> {
     match &args.subject {
         Subject::Event(_) if args.since.is_some() => {
-            return Err(
-                UsageError::new("--since is for an object: use --window for an event").into(),
-            );
+            bail!(UsageError::new(
+                "--since is for an object: use --window for an event"
+            ));
         }
         Subject::Object { .. } if args.id.is_some() || args.window.is_some() => {
-            return Err(UsageError::new(
+            bail!(UsageError::new(
                 "--id and --window are for an event: use --since for an object",
-            )
-            .into());
+            ));
         }
         Subject::Event(index) => {
             let explained = explain_event(*index, &args, &client).await;
@@ -77,19 +75,16 @@ pub async fn run(args: ExplainArgs, client: Client) -> anyhow::Result<ExitCode> 
             let since = args.since.map(|it| it.timestamp());
             let object = with_spinner(client.object_history(topic, key, since)).await;
             let object = object.with_context(|| format!("cannot explain {topic}:{key}"))?;
-            output::print_response(&object, args.output, |it, style| {
-                render::object_text(it, style)
-            })?;
+            args.output
+                .print(&object, |style| render::object_text(&object, style))?;
         }
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
 async fn explain_event(index: Index, args: &ExplainArgs, client: &Client) -> anyhow::Result<()> {
-    let (id, window) = (
-        args.id.as_deref(),
-        args.window.map_or(WINDOW_DEFAULT, Duration::from_millis),
-    );
+    let id = args.id.as_deref();
+    let window = args.window.map_or(WINDOW_DEFAULT, Duration::from_millis);
     let both = async {
         tokio::try_join!(
             client.event_context(index, id),
@@ -100,15 +95,11 @@ async fn explain_event(index: Index, args: &ExplainArgs, client: &Client) -> any
     let text = match args.output.format {
         Format::Text => render::event_text(&context, &changes, TerminalStyle::for_stdout())?,
         Format::Json => {
-            let fields = [context.json(), changes.json()]
-                .into_iter()
-                .filter_map(Value::as_object)
-                .flatten();
-            let both: Value = fields
-                .map(|(name, value)| (name.clone(), value.clone()))
-                .collect();
+            let responses = [context.into_json(), changes.into_json()];
+            let fields = responses.iter().filter_map(Value::as_object).cloned();
+            let both: Value = fields.flatten().collect();
             format!("{both}\n")
         }
     };
-    Ok(output::print(&text)?)
+    Ok(output::write(&text)?)
 }

@@ -13,6 +13,7 @@ use crate::terminal::event_formatter::push_output;
 use crate::terminal::local_time;
 use crate::terminal::output::{Style, TerminalStyle, pluralize};
 use crate::terminal::printable::printable;
+use crate::terminal::table::non_empty;
 
 /// Longer values of changed fields are cut. `tidings diff` shows them whole.
 const VALUE_CHARS_MAX: usize = 60;
@@ -38,26 +39,19 @@ pub(super) fn event_text(
     };
     report.event(&context.event, "")?;
     report.objects("Objects", &context.objects);
-    report.heading(&format!(
-        "Changes since {}",
-        local_time::describe(changes.since)
-    ));
+    let since = local_time::describe(changes.since);
+    report.heading(&format!("Changes since {since}"));
     for change in &changes.changes {
-        let relation = format!(
-            "[{}] ",
-            format!("{} {}", change.relation, change.via).trim_end()
-        );
-        report.event(&change.event, &relation)?;
+        let relation = format!("{} {}", change.relation, change.via);
+        report.event(&change.event, &format!("[{}] ", relation.trim_end()))?;
         report.fields(&change.fields, change.more_fields);
     }
     if changes.changes.is_empty() {
         report.note("None of its objects, node or namespace. --window looks further back.");
     }
     if changes.omitted > 0 {
-        report.note(&format!(
-            "{} not shown.",
-            pluralize(changes.omitted, "further change is", "further changes are")
-        ));
+        let further = pluralize(changes.omitted, "further change is", "further changes are");
+        report.note(&format!("{further} not shown."));
     }
     if changes.more {
         report.note("The time was over before the search was complete: use a shorter --window.");
@@ -85,11 +79,7 @@ pub(super) fn object_text(history: &ObjectHistory, terminal: TerminalStyle) -> S
     report.objects("Belongs to", &history.owners);
     report.heading("Versions");
     for version in &history.versions {
-        let text = if version.sentence.is_empty() {
-            &version.r#type
-        } else {
-            &version.sentence
-        };
+        let text = non_empty(&version.sentence).unwrap_or(&version.r#type);
         report.dated(version.index, Some(version.time), version.severity, text);
         report.fields(&version.fields, version.more_fields);
     }
@@ -122,11 +112,7 @@ fn object_label(object: &ObjectName) -> String {
 
 impl Report {
     fn line(&mut self, style: Option<Style>, text: &str) {
-        let text = printable(text);
-        match style {
-            Some(style) => self.text.push_str(&self.terminal.paint(style, &text)),
-            None => self.text.push_str(&text),
-        }
+        self.text += &self.terminal.paint_if(style, &printable(text));
         self.text.push('\n');
     }
 
@@ -166,11 +152,8 @@ impl Report {
             Severity::Warning => (Some(Style::Yellow), "! "),
             Severity::Info => (None, ""),
         };
-        let start = format!(
-            "{:>6} {}  ",
-            index.get(),
-            time.map(local_time::describe).unwrap_or_default()
-        );
+        let time = time.map(local_time::describe).unwrap_or_default();
+        let start = format!("{:>6} {time}  ", index.get());
         self.text.push_str(&self.terminal.paint(Style::Dim, &start));
         self.line(style, &format!("{sign}{text}"));
     }
@@ -188,10 +171,8 @@ impl Report {
             self.line(Some(Style::Cyan), &format!("{INDENT}{text}"));
         }
         if further > 0 {
-            self.note(&format!(
-                "and {}",
-                pluralize(further, "further field", "further fields")
-            ));
+            let further = pluralize(further, "further field", "further fields");
+            self.note(&format!("and {further}"));
         }
     }
 
@@ -211,17 +192,9 @@ impl Report {
             _ => Severity::Info,
         };
         let ObjectName { topic, name, .. } = &lane.object;
-        let is_elsewhere = !lane.node.is_empty() && lane.node != *name;
-        let node = if is_elsewhere {
-            format!(" on {}", lane.node)
-        } else {
-            String::new()
-        };
-        self.dated(
-            last.index,
-            Some(last.since),
-            severity,
-            &format!("{topic} {name}{node}: {}", states.join(" → ")),
-        );
+        let node = non_empty(&lane.node).filter(|node| node != name);
+        let node = node.map(|node| format!(" on {node}")).unwrap_or_default();
+        let text = format!("{topic} {name}{node}: {}", states.join(" → "));
+        self.dated(last.index, Some(last.since), severity, &text);
     }
 }

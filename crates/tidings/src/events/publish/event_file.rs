@@ -74,26 +74,17 @@ pub fn has_no_event(line: &str) -> bool {
     struct Heartbeat {
         index: Option<u64>,
         events: Option<Vec<IgnoredAny>>,
-        #[serde(rename = "Marker")]
-        _marker: Option<IgnoredAny>,
+        marker: Option<IgnoredAny>,
     }
     let line = line.trim_matches(is_space);
     if line.len() > HEARTBEAT_BYTES_MAX || !line.starts_with('{') {
         return line.is_empty();
     }
-    match serde_json::from_str(line) {
-        Ok(Heartbeat {
-            index: Some(_),
-            events: Some(events),
-            ..
-        }) => events.is_empty(),
-        Ok(Heartbeat {
-            index: None,
-            events: None,
-            _marker: None,
-        }) => true,
+    serde_json::from_str(line).is_ok_and(|it: Heartbeat| match (it.index, it.events) {
+        (Some(_), Some(events)) => events.is_empty(),
+        (None, None) => it.marker.is_none(),
         _ => false,
-    }
+    })
 }
 
 /// Decodes a line or an event.
@@ -136,27 +127,22 @@ fn spans_lines(beginning: &[u8]) -> bool {
 fn read_line(input: &mut dyn BufRead, number: u64, bytes_max: usize) -> io::Result<Option<Line>> {
     let mut text = Vec::new();
     let limit = bytes_max as u64 + 1;
-    let mut bytes = input.take(limit).read_until(b'\n', &mut text)? as u64;
+    let bytes = input.take(limit).read_until(b'\n', &mut text)? as u64;
     if bytes == 0 {
         return Ok(None);
     }
-    if bytes == limit && text.last() != Some(&b'\n') {
+    let text = if bytes == limit && text.last() != Some(&b'\n') {
         // Skip the rest of the line in pieces.
-        while bytes > 0 && text.last() != Some(&b'\n') {
+        while text.last() != Some(&b'\n') {
             text.clear();
             if input.take(limit).read_until(b'\n', &mut text)? == 0 {
                 break;
             }
         }
-        bytes = limit;
-        let text = Err(format!("the line is longer than {bytes_max} bytes"));
-        return Ok(Some(Line {
-            number,
-            bytes,
-            text,
-        }));
-    }
-    let text = decode(text, "line");
+        Err(format!("the line is longer than {bytes_max} bytes"))
+    } else {
+        decode(text, "line")
+    };
     Ok(Some(Line {
         number,
         bytes,

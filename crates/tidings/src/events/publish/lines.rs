@@ -6,12 +6,12 @@
 //! ```
 
 use std::collections::VecDeque;
-use std::io::{self, IsTerminal as _};
+use std::io;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::ProgressBar;
 use tidings_client::{
     Acknowledgement, Client, ClientError, PublishStreamConfig, Transaction, TransactionSender,
 };
@@ -20,9 +20,11 @@ use tidings_event::Index;
 use tokio::sync::mpsc;
 
 use crate::events::publish::event_file::{self, Line};
+use crate::process::exit_code::exit_code;
 use crate::process::interrupt::Interrupt;
 use crate::terminal::output::{self, Format, format_number, pluralize};
 use crate::terminal::printable::printable;
+use crate::terminal::progress;
 
 /// Lines that are read before the publisher accepts them.
 const LINES_READ_AHEAD: usize = 256;
@@ -134,11 +136,7 @@ async fn submit_lines(
     namespace: Option<String>,
 ) {
     while let Some(line) = lines.recv().await {
-        let Line {
-            number,
-            bytes,
-            text,
-        } = match line {
+        let line = match line {
             Ok(line) => line,
             Err(error) => {
                 let rejected = Some(format!("cannot read the input: {error}"));
@@ -151,28 +149,22 @@ async fn submit_lines(
                 return;
             }
         };
-        if text
-            .as_ref()
-            .is_ok_and(|text| event_file::has_no_event(text))
-        {
+        if line.text.as_deref().is_ok_and(event_file::has_no_event) {
             continue;
         }
-        let transaction = text.and_then(|text| {
+        let transaction = line.text.and_then(|text| {
             Transaction::from_json(&text, namespace.as_deref()).map_err(|error| error_chain(&error))
         });
         let (transaction, rejected) = match transaction {
             Ok(transaction) => (Some(transaction), None),
             Err(reason) => (None, Some(reason)),
         };
-        if submitted
-            .send(SubmittedLine {
-                number,
-                bytes,
-                rejected,
-            })
-            .await
-            .is_err()
-        {
+        let line = SubmittedLine {
+            number: line.number,
+            bytes: line.bytes,
+            rejected,
+        };
+        if submitted.send(line).await.is_err() {
             return;
         }
         if let Some(transaction) = transaction
@@ -201,13 +193,11 @@ struct Report {
 
 impl Report {
     fn new(size: Option<u64>) -> Self {
-        let bar = match size {
-            _ if !io::stderr().is_terminal() => ProgressBar::hidden(),
-            Some(size) => ProgressBar::new(size).with_style(style(
-                "{bar:30} {bytes}/{total_bytes} {bytes_per_sec}, {eta} left {msg}",
-            )),
-            None => ProgressBar::new_spinner().with_style(style("{spinner} {bytes} {msg}")),
+        let template = match size {
+            Some(_) => "{bar:30} {bytes}/{total_bytes} {bytes_per_sec}, {eta} left {msg}",
+            None => "{spinner} {bytes} {msg}",
         };
+        let bar = progress::bar(size, template);
         Self {
             bar,
             started: Instant::now(),
@@ -246,11 +236,9 @@ impl Report {
                 } else {
                     self.published += 1;
                 }
-                self.first = Some(
-                    self.first
-                        .map_or(published.index, |first| first.min(published.index)),
-                );
-                self.last = self.last.max(Some(published.index));
+                let index = published.index;
+                self.first = Some(self.first.map_or(index, |first| first.min(index)));
+                self.last = self.last.max(Some(index));
             }
             Err(rejected) => self.record_rejection(number, &rejected.to_string()),
         }
@@ -281,17 +269,15 @@ impl Report {
             Format::Text => self.text(),
             Format::Json => self.json(),
         };
-        output::print(&text).context("cannot write to standard output")?;
+        output::print(&text)?;
         if interrupted || failure.is_some() {
             let label = if interrupted {
                 "interrupted"
             } else {
                 "stopped"
             };
-            eprintln!(
-                "{label}: the lines after line {} were not sent",
-                self.last_submitted
-            );
+            let last = self.last_submitted;
+            eprintln!("{label}: the lines after line {last} were not sent");
         }
         if let Some(line) = self.unacknowledged() {
             eprintln!("{line}");
@@ -300,30 +286,20 @@ impl Report {
             return Err(error).context("cannot publish all lines");
         }
         let is_complete = self.rejected == 0 && self.in_flight.is_empty() && !interrupted;
-        Ok(if is_complete {
-            ExitCode::SUCCESS
-        } else {
-            ExitCode::FAILURE
-        })
+        Ok(exit_code(is_complete))
     }
 
     fn text(&self) -> String {
         let spent = self.started.elapsed().as_secs_f64();
-        let mut text = format!(
-            "{} published",
-            pluralize(self.published, "transaction", "transactions")
-        );
-        if self.duplicates > 0 {
-            text += &format!(", {} already published", format_number(self.duplicates));
-        }
-        if self.spooled > 0 {
-            text += &format!(
-                ", {} spooled until the agent reaches a server",
-                format_number(self.spooled)
-            );
-        }
-        if self.rejected > 0 {
-            text += &format!(", {} rejected", format_number(self.rejected));
+        let mut text = pluralize(self.published, "transaction", "transactions") + " published";
+        for (count, result) in [
+            (self.duplicates, "already published"),
+            (self.spooled, "spooled until the agent reaches a server"),
+            (self.rejected, "rejected"),
+        ] {
+            if count > 0 {
+                text += &format!(", {} {result}", format_number(count));
+            }
         }
         match (self.first, self.last) {
             (Some(first), Some(last)) if first == last => text += &format!(", at index {first}"),
@@ -357,10 +333,6 @@ impl Report {
             "{count} not acknowledged ({first} to {last}) and may have been published; lines with their own Id can be published again safely"
         ))
     }
-}
-
-fn style(template: &str) -> ProgressStyle {
-    ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar())
 }
 
 #[cfg(test)]

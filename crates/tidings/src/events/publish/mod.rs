@@ -123,7 +123,7 @@ async fn publish_one(args: PublishArgs, client: &Client) -> anyhow::Result<ExitC
             format!("{{\"Index\":{index},\"Duplicate\":{duplicate}{spooled},\"Id\":{id}}}\n")
         }
     };
-    output::print(&text).context("cannot write to standard output")?;
+    output::print(&text)?;
     Ok(ExitCode::SUCCESS)
 }
 

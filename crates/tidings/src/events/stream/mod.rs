@@ -5,7 +5,6 @@ mod range;
 
 use std::io::{self, BufWriter, IsTerminal as _, Write as _};
 use std::pin::pin;
-use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
 use anyhow::Context as _;
@@ -59,7 +58,7 @@ pub struct StreamArgs {
     pub heartbeat: Option<u64>,
 }
 
-pub async fn run(args: StreamArgs, client: Client) -> anyhow::Result<ExitCode> {
+pub async fn run(args: StreamArgs, client: Client) -> anyhow::Result<()> {
     let client = match args.heartbeat {
         Some(seconds) => client.with_config(ClientConfig {
             heartbeat: Duration::from_secs(seconds),
@@ -70,7 +69,7 @@ pub async fn run(args: StreamArgs, client: Client) -> anyhow::Result<ExitCode> {
     let mut interrupt = Interrupt::install()?;
     let selection = select_events(args.selection)?;
     let from = tokio::select! {
-        () = interrupt.wait() => return Ok(ExitCode::SUCCESS),
+        () = interrupt.wait() => return Ok(()),
         from = find_start(&client, &selection, args.from) => from?,
     };
     let awaited = match selection.topics.join(" or ") {
@@ -94,7 +93,7 @@ pub async fn run(args: StreamArgs, client: Client) -> anyhow::Result<ExitCode> {
     let mut notices = ConnectionNotices::default();
     let mut left = args.count;
     tokio::select! {
-        () = interrupt.wait() => return Ok(ExitCode::SUCCESS),
+        () = interrupt.wait() => return Ok(()),
         opened = stream.open() => match opened {
             Err(error) if !error.is_transient() => {
                 return Err(error).context("cannot follow the timeline");
@@ -196,7 +195,7 @@ pub async fn run(args: StreamArgs, client: Client) -> anyhow::Result<ExitCode> {
         }
     }
     output.flush()?;
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
 /// A stream can end in the future, so `--until 18:00` is today's, unless `--since` names another day.

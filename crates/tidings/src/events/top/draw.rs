@@ -90,20 +90,13 @@ fn draw_rates(model: &Model, topics: &[TopicRate], area: Rect, frame: &mut Frame
             name => printable(name),
         };
         let name = console::truncate_str(&name, TOPIC_WIDTH - 1, "…").into_owned();
+        let name = console::pad_str(&name, TOPIC_WIDTH, console::Alignment::Left, None);
+        let rate = format!("{approximately}{}/s", rate(topic.per_second));
+        let total = format_number(topic.total);
         let line = Line::from(vec![
-            Span::styled(
-                console::pad_str(&name, TOPIC_WIDTH, console::Alignment::Left, None).into_owned(),
-                color(&topic.topic),
-            ),
-            format!(
-                "{:>RATE_WIDTH$}",
-                format!("{approximately}{}/s", rate(topic.per_second))
-            )
-            .into(),
-            Span::styled(
-                format!("{:>TOTAL_WIDTH$} ", format_number(topic.total)),
-                FAINT,
-            ),
+            Span::styled(name, color(&topic.topic)),
+            format!("{rate:>RATE_WIDTH$}").into(),
+            Span::styled(format!("{total:>TOTAL_WIDTH$} "), FAINT),
             Span::styled(bars(&topic.steps, width), color(&topic.topic)),
         ]);
         frame.render_widget(fit(line, row.width), row);
@@ -140,11 +133,8 @@ fn tab_line(model: &Model) -> Line<'static> {
     let servers = model.servers.value.as_ref();
     let servers = servers.map(|all| format!(" {}", all.servers.len()));
     let deliveries = model.deliveries();
-    let failing = deliveries
-        .iter()
-        .filter(|one| one.summary.state == WebhookState::Failing)
-        .count();
-    let failing = match failing {
+    let states = deliveries.iter().map(|one| &one.summary.state);
+    let failing = match states.filter(|it| **it == WebhookState::Failing).count() {
         0 => format!(" {}", deliveries.len()),
         failing => format!(" {}, {failing} failing", deliveries.len()),
     };

@@ -17,9 +17,8 @@ mod screen;
 mod views;
 
 use std::io::{self, IsTerminal as _};
-use std::process::ExitCode;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, bail};
 use clap::Args;
 use ratatui::crossterm::event::Event;
 use tidings_client::Client;
@@ -47,10 +46,10 @@ pub struct TopArgs {
     pub content: ContentArgs,
 }
 
-pub async fn run(args: TopArgs, client: Client) -> anyhow::Result<ExitCode> {
+pub async fn run(args: TopArgs, client: Client) -> anyhow::Result<()> {
     if !io::stdin().is_terminal() || !io::stdout().is_terminal() {
         let sentence = "`tidings top` needs a terminal; for files and pipes, use `tidings stream` and `tidings status`";
-        return Err(UsageError::new(sentence).into());
+        bail!(UsageError::new(sentence));
     }
     // This reports a wrong address or token like the other verbs do, before the screen is taken over.
     client
@@ -90,5 +89,5 @@ pub async fn run(args: TopArgs, client: Client) -> anyhow::Result<ExitCode> {
         }
         request.send_replace(PollRequest::of(&model));
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }

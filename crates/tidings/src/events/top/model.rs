@@ -3,7 +3,7 @@
 use jiff::tz::TimeZone;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 use tidings_api_types::deliveries::DeliveryStatus;
-use tidings_client::{Entry, EventPage, HistoryRates, Selection, Servers, Severity};
+use tidings_client::{Entry, EventPage, HistoryRates, Selection, Server, Servers, Severity};
 
 use super::events::Events;
 use super::rates::Rates;
@@ -97,12 +97,7 @@ impl<T> Default for Latest<T> {
 impl<T> Latest<T> {
     fn update(&mut self, response: Result<T, String>) {
         match response {
-            Ok(value) => {
-                *self = Latest {
-                    value: Some(value),
-                    problem: None,
-                }
-            }
+            Ok(value) => (self.value, self.problem) = (Some(value), None),
             Err(problem) => self.problem = Some(problem),
         }
     }
@@ -145,16 +140,12 @@ impl Model {
     /// Reacts to a key.
     pub fn handle_key(&mut self, key: KeyEvent) -> Next {
         if key.modifiers.contains(KeyModifiers::CONTROL) {
-            return match key.code {
-                KeyCode::Char('c' | 'd') => Next::Quit,
-                KeyCode::Char('u') => {
-                    if let Some((_, text)) = &mut self.editing {
-                        text.clear();
-                    }
-                    Next::Continue
-                }
-                _ => Next::Continue,
-            };
+            match (key.code, &mut self.editing) {
+                (KeyCode::Char('c' | 'd'), _) => return Next::Quit,
+                (KeyCode::Char('u'), Some((_, text))) => text.clear(),
+                _ => {}
+            }
+            return Next::Continue;
         }
         if self.editing.is_some() {
             self.edit(key.code);
@@ -192,13 +183,13 @@ impl Model {
         match self.view {
             View::Events => self.events.lines().len(),
             View::Members => self.members.value.as_ref().map_or(0, Vec::len),
-            View::Servers => self
-                .servers
-                .value
-                .as_ref()
-                .map_or(0, |all| all.servers.len()),
+            View::Servers => self.servers().len(),
             View::Deliveries => self.deliveries().len(),
         }
+    }
+
+    pub fn servers(&self) -> &[Server] {
+        self.servers.value.as_ref().map_or(&[], |all| &all.servers)
     }
 
     pub fn deliveries(&self) -> &[DeliveryStatus] {
@@ -224,10 +215,8 @@ impl Model {
         if self.view == View::Events {
             self.is_paused = true;
         }
-        self.selected = self
-            .selected
-            .saturating_add_signed(by)
-            .min(self.line_count().saturating_sub(1));
+        let last = self.line_count().saturating_sub(1);
+        self.selected = self.selected.saturating_add_signed(by).min(last);
     }
 
     fn start_editing(&mut self, field: FilterField) {
@@ -271,10 +260,7 @@ impl Model {
         match field {
             FilterField::Search => filter.search = (!text.is_empty()).then(|| text.to_owned()),
             FilterField::Topics => {
-                let topics = text
-                    .split(',')
-                    .map(str::trim)
-                    .filter(|topic| !topic.is_empty());
+                let topics = text.split(',').map(str::trim).filter(|it| !it.is_empty());
                 filter.topics = topics.map(str::to_owned).collect();
             }
             FilterField::Expression => filter.filter = (!text.is_empty()).then(|| text.to_owned()),

@@ -1,6 +1,5 @@
 //! Requests data from the agent at regular intervals.
 
-use std::future::Future;
 use std::time::{Duration, SystemTime};
 
 use tidings_client::{
@@ -43,71 +42,53 @@ impl PollRequest {
     }
 }
 
+/// Data that is requested at regular intervals.
+#[derive(Clone, Copy)]
+enum Poll {
+    Events,
+    Rates,
+    Servers,
+    Deliveries,
+}
+
 /// Starts the background tasks. They end when the receiver of the updates is dropped.
 pub fn start_polling(
     client: &Client,
     requests: &watch::Receiver<PollRequest>,
     updates: &mpsc::Sender<Update>,
 ) {
-    let shared = client.clone();
-    let events = move |request: PollRequest| {
-        let client = shared.clone();
-        async move {
-            let page = client
-                .event_page(&request.filter, request.place, request.frames)
-                .await;
-            Update::Events(request.filter, or_message(page))
+    for (poll, interval) in [
+        (Poll::Events, EVENTS_INTERVAL),
+        (Poll::Rates, STEP),
+        (Poll::Servers, SLOW_INTERVAL),
+        (Poll::Deliveries, SLOW_INTERVAL),
+    ] {
+        let (client, requests) = (client.clone(), requests.clone());
+        tokio::spawn(repeat(poll, interval, client, requests, updates.clone()));
+    }
+    let search = search_earlier(client.clone(), requests.clone(), updates.clone());
+    tokio::spawn(search);
+    tokio::spawn(watch_members(client.clone(), updates.clone()));
+}
+
+async fn fetch(poll: Poll, request: PollRequest, client: &Client) -> Update {
+    match poll {
+        Poll::Events => {
+            let page = client.event_page(&request.filter, request.place, request.frames);
+            let page = or_message(page.await);
+            Update::Events(request.filter, page)
         }
-    };
-    tokio::spawn(repeat(
-        EVENTS_INTERVAL,
-        requests.clone(),
-        updates.clone(),
-        events,
-    ));
-    let shared = client.clone();
-    let rates = move |request: PollRequest| {
-        let client = shared.clone();
-        async move {
-            let (from, to) = request.rates;
-            let rates = client
-                .history_rates(&for_rates(&request.filter), from, to, STEP)
-                .await;
+        Poll::Rates => {
+            let (selected, (from, to)) = (for_rates(&request.filter), request.rates);
+            let rates = client.history_rates(&selected, from, to, STEP).await;
             Update::Rates(request.filter, or_message(rates))
         }
-    };
-    tokio::spawn(repeat(STEP, requests.clone(), updates.clone(), rates));
-    let shared = client.clone();
-    let servers = move |_| {
-        let client = shared.clone();
-        async move { Update::Servers(or_message(client.servers().await)) }
-    };
-    tokio::spawn(repeat(
-        SLOW_INTERVAL,
-        requests.clone(),
-        updates.clone(),
-        servers,
-    ));
-    let shared = client.clone();
-    let deliveries = move |_| {
-        let client = shared.clone();
-        async move {
+        Poll::Servers => Update::Servers(or_message(client.servers().await)),
+        Poll::Deliveries => {
             let list = or_message(client.list_deliveries().await);
             Update::Deliveries(list.map(|list| list.into_inner().deliveries))
         }
-    };
-    tokio::spawn(repeat(
-        SLOW_INTERVAL,
-        requests.clone(),
-        updates.clone(),
-        deliveries,
-    ));
-    tokio::spawn(search_earlier(
-        client.clone(),
-        requests.clone(),
-        updates.clone(),
-    ));
-    tokio::spawn(watch_members(client.clone(), updates.clone()));
+    }
 }
 
 /// Rates have no parameter for the severity, so it becomes a search.
@@ -147,17 +128,18 @@ async fn search_earlier(
     }
 }
 
-/// Sends a request and its response again and again, after an interval or as soon as the filter changes.
-async fn repeat<A: Future<Output = Update>>(
+/// Polls the agent and reports its response, after each interval or as soon as the filter changes.
+async fn repeat(
+    poll: Poll,
     every: Duration,
+    client: Client,
     mut requests: watch::Receiver<PollRequest>,
     updates: mpsc::Sender<Update>,
-    request: impl Fn(PollRequest) -> A,
 ) {
     loop {
         let now = requests.borrow_and_update().clone();
         let filter = now.filter.clone();
-        if updates.send(request(now).await).await.is_err() {
+        if updates.send(fetch(poll, now, &client).await).await.is_err() {
             return;
         }
         let filter_changed = requests.wait_for(|request| request.filter != filter);
@@ -177,11 +159,8 @@ async fn watch_members(client: Client, updates: mpsc::Sender<Update>) {
     loop {
         let view = or_message(members.next().await);
         let is_rejected = view.is_err();
-        if updates
-            .send(Update::Members(view.map(|view| view.entries)))
-            .await
-            .is_err()
-        {
+        let update = Update::Members(view.map(|view| view.entries));
+        if updates.send(update).await.is_err() {
             return;
         }
         // The watch itself waits for changes and reconnects, but does not pause after a rejection.

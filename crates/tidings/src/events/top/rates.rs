@@ -73,13 +73,10 @@ impl Rates {
         let first = self.last - STEPS + 1;
         for (step, counts) in &self.steps {
             for (topic, count) in counts {
-                let steps = topics
-                    .entry(topic)
-                    .or_insert_with(|| vec![0; STEPS as usize]);
-                if let Some(place) = usize::try_from(step - first)
-                    .ok()
-                    .and_then(|at| steps.get_mut(at))
-                {
+                let empty = || vec![0; STEPS as usize];
+                let steps = topics.entry(topic).or_insert_with(empty);
+                let at = usize::try_from(step - first).ok();
+                if let Some(place) = at.and_then(|at| steps.get_mut(at)) {
                     *place = *count;
                 }
             }
@@ -97,12 +94,8 @@ impl Rates {
                 }
             })
             .collect();
-        topics.sort_by(|one, other| {
-            other
-                .total
-                .cmp(&one.total)
-                .then(one.topic.cmp(&other.topic))
-        });
+        // The sort is stable, so topics with the same total stay in the order of their names.
+        topics.sort_by_key(|topic| std::cmp::Reverse(topic.total));
         topics
     }
 }

@@ -17,12 +17,13 @@ use tidings_client::{Entry, Server, Severity};
 
 use super::ellipsis::fit;
 use super::events::{self, DisplayedEvent};
-use super::model::{Latest, Model, View};
+use super::model::{Model, View};
 use super::palette::{FAINT, color};
 use crate::sinks::deliveries::format_lag;
+use crate::sinks::webhook::render::NO_WEBHOOKS;
 use crate::terminal::local_time::in_zone;
 use crate::terminal::output::format_number;
-use crate::terminal::printable::printable;
+use crate::terminal::printable::{escaped, printable};
 
 /// The heading and the width of a column.
 type Column = (&'static str, Constraint);
@@ -39,75 +40,50 @@ const EVENT_COLUMNS: [Column; 5] = [
     ("NODE", Constraint::Length(12)),
 ];
 
+const MEMBER_COLUMNS: [Column; 4] = [
+    ("NAME", Constraint::Fill(2)),
+    ("STATE", Constraint::Length(8)),
+    ("ADDRESS", Constraint::Fill(2)),
+    ("TAGS", Constraint::Fill(3)),
+];
+
+const SERVER_COLUMNS: [Column; 6] = [
+    ("NAME", Constraint::Fill(2)),
+    ("ROLE", Constraint::Length(8)),
+    ("LOG INDEX", Constraint::Length(14)),
+    ("BEHIND", Constraint::Length(10)),
+    ("LAST CONTACT", Constraint::Length(12)),
+    ("HTTP", Constraint::Fill(2)),
+];
+
+const DELIVERY_COLUMNS: [Column; 6] = [
+    ("NAME", Constraint::Fill(2)),
+    ("STATE", Constraint::Length(10)),
+    ("INDEX", Constraint::Length(14)),
+    ("BEHIND", Constraint::Length(16)),
+    ("RATE", Constraint::Length(9)),
+    ("LAST ERROR", Constraint::Fill(3)),
+];
+
 pub fn draw(model: &Model, area: Rect, frame: &mut Frame<'_>) {
-    match model.view {
-        View::Events => draw_events(model, area, frame),
+    let (columns, rows, problem): (&[Column], Vec<Cells>, _) = match model.view {
+        View::Events => return draw_events(model, area, frame),
         View::Members => {
-            let columns = [
-                ("NAME", Constraint::Fill(2)),
-                ("STATE", Constraint::Length(8)),
-                ("ADDRESS", Constraint::Fill(2)),
-                ("TAGS", Constraint::Fill(3)),
-            ];
             let rows = model.members.value.iter().flatten().map(member);
-            draw_table(
-                model,
-                &columns,
-                rows.collect(),
-                problem(&model.members),
-                area,
-                frame,
-            );
+            (&MEMBER_COLUMNS, rows.collect(), &model.members.problem)
         }
         View::Servers => {
-            let columns = [
-                ("NAME", Constraint::Fill(2)),
-                ("ROLE", Constraint::Length(8)),
-                ("LOG INDEX", Constraint::Length(14)),
-                ("BEHIND", Constraint::Length(10)),
-                ("LAST CONTACT", Constraint::Length(12)),
-                ("HTTP", Constraint::Fill(2)),
-            ];
-            let servers = model
-                .servers
-                .value
-                .as_ref()
-                .map_or(&[][..], |all| &all.servers);
-            let newest = servers
-                .iter()
-                .filter_map(|server| server.matched)
-                .max()
-                .unwrap_or(0);
-            let rows = servers.iter().map(|one| server(one, newest));
-            draw_table(
-                model,
-                &columns,
-                rows.collect(),
-                problem(&model.servers),
-                area,
-                frame,
-            );
+            let newest = model.servers().iter().filter_map(|it| it.matched).max();
+            let row = |one| server(one, newest.unwrap_or(0));
+            let rows = model.servers().iter().map(row);
+            (&SERVER_COLUMNS, rows.collect(), &model.servers.problem)
         }
         View::Deliveries => {
-            let columns = [
-                ("NAME", Constraint::Fill(2)),
-                ("STATE", Constraint::Length(10)),
-                ("INDEX", Constraint::Length(14)),
-                ("BEHIND", Constraint::Length(16)),
-                ("RATE", Constraint::Length(9)),
-                ("LAST ERROR", Constraint::Fill(3)),
-            ];
             let rows = model.deliveries().iter().map(delivery);
-            draw_table(
-                model,
-                &columns,
-                rows.collect(),
-                problem(&model.deliveries),
-                area,
-                frame,
-            );
+            (&DELIVERY_COLUMNS, rows.collect(), &model.deliveries.problem)
         }
-    }
+    };
+    draw_table(model, columns, rows, problem.as_deref(), area, frame);
 }
 
 fn draw_events(model: &Model, area: Rect, frame: &mut Frame<'_>) {
@@ -116,11 +92,7 @@ fn draw_events(model: &Model, area: Rect, frame: &mut Frame<'_>) {
         Some(events::Line::Event(event)) if model.is_expanded => Some(event),
         _ => None,
     };
-    let below = if selected.is_some() {
-        area.height / 2
-    } else {
-        0
-    };
+    let below = selected.map_or(0, |_| area.height / 2);
     let [list, detail] =
         Layout::vertical([Constraint::Min(0), Constraint::Length(below)]).areas(area);
     let mut columns = EVENT_COLUMNS.to_vec();
@@ -206,10 +178,7 @@ fn draw_detail(event: &DisplayedEvent, area: Rect, frame: &mut Frame<'_>) {
         fact("node", &format!("{}, by {}", event.node, event.source)),
     ];
     if !event.sentence.is_empty() {
-        text.insert(
-            0,
-            Line::from(printable(&event.sentence).into_owned()).bold(),
-        );
+        text.insert(0, Line::from(escaped(&event.sentence)).bold());
     }
     // If the pane is too small for all lines, the last ones matter.
     let room = usize::from(area.height).saturating_sub(text.len() + 2) / event.output.len().max(1);
@@ -226,22 +195,13 @@ fn draw_detail(event: &DisplayedEvent, area: Rect, frame: &mut Frame<'_>) {
     let payload = serde_json::from_str::<Value>(&event.payload);
     let payload = payload.and_then(|payload| serde_json::to_string_pretty(&payload));
     let payload = payload.unwrap_or_else(|_| event.payload.clone());
-    text.extend(
-        payload
-            .lines()
-            .map(|line| Line::from(printable(line).into_owned())),
-    );
-    let title = format!(
-        " {} {} at {} ",
-        printable(&event.topic),
-        printable(&event.r#type),
-        event.index
-    );
+    text.extend(payload.lines().map(|line| Line::from(escaped(line))));
+
+    let (topic, r#type) = (printable(&event.topic), printable(&event.r#type));
+    let title = format!(" {topic} {type} at {} ", event.index);
     let block = Block::new().borders(Borders::TOP).title(title.bold());
-    frame.render_widget(
-        Paragraph::new(text).wrap(Wrap { trim: false }).block(block),
-        area,
-    );
+    let text = Paragraph::new(text).wrap(Wrap { trim: false });
+    frame.render_widget(text.block(block), area);
 }
 
 fn draw_table(
@@ -261,9 +221,7 @@ fn draw_table(
             },
             (None, View::Members) => "this cluster has no pool".to_owned(),
             (None, View::Servers) => "loading…".to_owned(),
-            (None, View::Deliveries) => {
-                "There are no webhooks. Add one with: tidings webhook add URL".to_owned()
-            }
+            (None, View::Deliveries) => NO_WEBHOOKS.to_owned(),
         };
         let [line, rest] =
             Layout::vertical([Constraint::Length(1), Constraint::Min(0)]).areas(area);
@@ -277,28 +235,16 @@ fn draw_table(
     let has_selection = model.view != View::Events || model.is_paused;
     let mut state = TableState::new().with_selected(has_selection.then_some(model.selected));
     let layout = Layout::horizontal(columns.iter().map(|(_, width)| *width));
-    let widths: Vec<u16> = layout
-        .spacing(1)
-        .split(area)
-        .iter()
-        .map(|it| it.width)
-        .collect();
+    let areas = layout.spacing(1).split(area);
+    let widths: Vec<u16> = areas.iter().map(|it| it.width).collect();
     let fitted = |cells: Cells| {
-        Row::new(
-            cells
-                .into_iter()
-                .zip(&widths)
-                .map(|(it, width)| fit(it, *width)),
-        )
+        let cells = cells.into_iter().zip(&widths);
+        Row::new(cells.map(|(it, width)| fit(it, *width)))
     };
     let table = Table::new(rows.into_iter().map(fitted), widths.iter().copied())
         .header(heading)
         .row_highlight_style(Style::new().reversed());
     frame.render_stateful_widget(table, area, &mut state);
-}
-
-fn problem<T>(latest: &Latest<T>) -> Option<&str> {
-    latest.problem.as_deref()
 }
 
 /// The fields of a member's entry that the screen shows.

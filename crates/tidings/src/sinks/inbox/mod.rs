@@ -14,11 +14,14 @@ use tidings_api_types::inboxes::{DeliveriesMapped, INBOX_BODY_BYTES_MAX, InboxCh
 use tidings_client::Client;
 use tidings_mapping::{Mapping, PRESETS};
 
-use crate::terminal::output::{self, Format, pluralize, print_response};
-use crate::terminal::printable::printable;
-use crate::terminal::table::{printable_row, table};
+use crate::process::exit_code::exit_code;
+use crate::terminal::output::{self, Format, pluralize};
+use crate::terminal::printable::{printable, printable_lines};
+use crate::terminal::table::table;
 pub use args::InboxVerb;
-use args::{BodyArgs, DeliveriesArgs, DropArgs, NameArgs, PresetArgs, RetryArgs, TryArgs};
+use args::{
+    BodyArgs, DeliveriesArgs, DropArgs, NameArgs, PresetArgs, RetryArgs, TryArgs, read_mapping,
+};
 
 pub async fn run(verb: InboxVerb, client: Client) -> anyhow::Result<ExitCode> {
     match verb {
@@ -30,8 +33,8 @@ pub async fn run(verb: InboxVerb, client: Client) -> anyhow::Result<ExitCode> {
             };
             let added = client.add_inbox(&name, &settings).await;
             let added = added.with_context(|| format!("cannot add the inbox {name}"))?;
-            print_response(&added, output, |inbox, _| render::with_setup(inbox))?;
-            output::print_warning(added.json());
+            output.print(&added, |_| render::with_setup(&added))?;
+            output::print_warning(added.warning.as_deref());
         }
         InboxVerb::Mod(args) => {
             let NameArgs { name, output } = args.inbox;
@@ -42,23 +45,22 @@ pub async fn run(verb: InboxVerb, client: Client) -> anyhow::Result<ExitCode> {
             };
             let changed = client.change_inbox(&name, &change).await;
             let changed = changed.with_context(|| format!("cannot change the inbox {name}"))?;
-            print_response(&changed, output, |inbox, _| match inbox.secret {
-                Some(_) => render::with_setup(inbox),
-                None => render::settings(inbox),
+            output.print(&changed, |_| match changed.secret {
+                Some(_) => render::with_setup(&changed),
+                None => render::settings(&changed),
             })?;
-            output::print_warning(changed.json());
+            output::print_warning(changed.warning.as_deref());
         }
         InboxVerb::Get(args) => get(args, &client).await?,
         InboxVerb::List(output) => {
             let inboxes = client.list_inboxes().await;
             let inboxes = inboxes.context("cannot list the inboxes")?;
-            print_response(&inboxes, output, |list, _| render::list(&list.inboxes))?;
+            output.print(&inboxes, |_| render::list(&inboxes.inboxes))?;
         }
         InboxVerb::Rm(NameArgs { name, output }) => {
             let removed = client.delete_inbox(&name).await;
             let removed = removed.with_context(|| format!("cannot remove the inbox {name}"))?;
-            let text = format!("removed the inbox {}\n", printable(&name));
-            print_response(&removed, output, |_, _| text)?;
+            output.print_line(&removed, &format!("removed the inbox {name}"))?;
         }
         InboxVerb::Try(args) => return try_body(args, &client).await,
         InboxVerb::Deliveries(args) => deliveries(args, &client).await?,
@@ -67,12 +69,10 @@ pub async fn run(verb: InboxVerb, client: Client) -> anyhow::Result<ExitCode> {
         InboxVerb::Drop(DropArgs { inbox, id, .. }) => {
             let dropped = client.drop_failed_deliveries(&inbox.name, id.as_deref());
             let dropped = dropped.await.context("cannot drop failed deliveries")?;
-            print_response(&dropped, inbox.output, |it, _| {
-                format!(
-                    "dropped {}\n",
-                    pluralize(it.dropped, "delivery", "deliveries")
-                )
-            })?;
+            let count = pluralize(dropped.dropped, "delivery", "deliveries");
+            inbox
+                .output
+                .print(&dropped, |_| format!("dropped {count}\n"))?;
         }
         InboxVerb::Preset(args) => preset(&args)?,
     }
@@ -88,8 +88,8 @@ async fn get(NameArgs { name, output }: NameArgs, client: &Client) -> anyhow::Re
         text.push('\n');
         text.push_str(&render::deliveries(&last.with_context(failed)?.deliveries));
     }
-    print_response(&inbox, output, |_, _| text)?;
-    output::print_warning(inbox.json());
+    output.print(&inbox, |_| text)?;
+    output::print_warning(inbox.warning.as_deref());
     Ok(())
 }
 
@@ -98,14 +98,12 @@ async fn deliveries(args: DeliveriesArgs, client: &Client) -> anyhow::Result<()>
     let failed = || format!("cannot list the deliveries of the inbox {name}");
     if args.failed {
         let list = client.list_failed_deliveries(&name).await;
-        return print_response(&list.with_context(failed)?, output, |it, _| {
-            render::failed(it)
-        });
+        let list = list.with_context(failed)?;
+        return output.print(&list, |_| render::failed(&list));
     }
     let list = client.list_inbox_deliveries(&name).await;
-    print_response(&list.with_context(failed)?, output, |list, _| {
-        render::deliveries(&list.deliveries)
-    })
+    let list = list.with_context(failed)?;
+    output.print(&list, |_| render::deliveries(&list.deliveries))
 }
 
 async fn try_body(args: TryArgs, client: &Client) -> anyhow::Result<ExitCode> {
@@ -128,16 +126,12 @@ async fn try_body(args: TryArgs, client: &Client) -> anyhow::Result<ExitCode> {
     let trial = Trial {
         headers: args.headers.into_iter().collect(),
         body: STANDARD.encode(body),
-        mapping: args
-            .mapping
-            .as_deref()
-            .map(args::read_mapping)
-            .transpose()?,
+        mapping: args.mapping.as_deref().map(read_mapping).transpose()?,
     };
     let result = client.try_inbox(&name, &trial).await;
     let result = result.with_context(|| format!("cannot try {file} with the inbox {name}"))?;
-    print_response(&result, output, |it, _| render::trial(it))?;
-    Ok(ExitCode::from(u8::from(result.problem.is_some())))
+    output.print(&result, |_| render::trial(&result))?;
+    Ok(exit_code(result.problem.is_none()))
 }
 
 async fn body(BodyArgs { inbox, id }: BodyArgs, client: &Client) -> anyhow::Result<()> {
@@ -147,8 +141,8 @@ async fn body(BodyArgs { inbox, id }: BodyArgs, client: &Client) -> anyhow::Resu
     if inbox.output.format == Format::Text && !io::stdout().is_terminal() {
         return (io::stdout().write_all(&body)).context("cannot write to standard output");
     }
-    print_response(&delivery, inbox.output, |_, _| {
-        render::lines(&String::from_utf8_lossy(&body), "")
+    inbox.output.print(&delivery, |_| {
+        printable_lines(&String::from_utf8_lossy(&body), "")
     })
 }
 
@@ -166,7 +160,7 @@ async fn retry(RetryArgs { inbox, id }: RetryArgs, client: &Client) -> anyhow::R
             break;
         }
     }
-    print_response(&all, inbox.output, |all, _| {
+    inbox.output.print(&all, |_| {
         let mapped = pluralize(all.mapped, "delivery", "deliveries");
         match all.failed {
             0 => format!("mapped {mapped}\n"),
@@ -176,7 +170,7 @@ async fn retry(RetryArgs { inbox, id }: RetryArgs, client: &Client) -> anyhow::R
             ),
         }
     })?;
-    Ok(ExitCode::from(u8::from(all.failed > 0)))
+    Ok(exit_code(all.failed == 0))
 }
 
 fn preset(args: &PresetArgs) -> anyhow::Result<()> {
@@ -184,16 +178,18 @@ fn preset(args: &PresetArgs) -> anyhow::Result<()> {
         let preset = Mapping::preset(name)?;
         let json =
             json!({ "Name": name, "Description": preset.description(), "Mapping": preset.text() });
-        return print_response(&json, args.output, |_, _| preset.text().to_owned());
+        return args.output.print(&json, |_| preset.text().to_owned());
     }
     let (mut rows, mut presets) = (Vec::new(), Vec::new());
     for name in PRESETS {
         let preset = Mapping::preset(name)?;
-        rows.push(printable_row([name, preset.description()]));
+        rows.push(vec![
+            name.to_owned(),
+            printable(preset.description()).into_owned(),
+        ]);
         presets.push(json!({ "Name": name, "Description": preset.description() }));
     }
     let json = json!({ "Presets": presets });
-    print_response(&json, args.output, |_, _| {
-        table(&["PRESET", "SENDER"], &rows)
-    })
+    args.output
+        .print(&json, |_| table(&["PRESET", "SENDER"], &rows))
 }

@@ -9,24 +9,11 @@ use tidings_api_types::inboxes::{
 
 use crate::terminal::local_time;
 use crate::terminal::output::{format_bytes, format_number, pluralize};
-use crate::terminal::printable::printable;
-use crate::terminal::table::{printable_row, table};
+use crate::terminal::printable::{printable, printable_lines};
+use crate::terminal::table::{Table, described, non_empty, warnings};
 
-/// A heading, and below it each label that has a value.
-fn fields<const N: usize>(heading: &str, fields: [(&str, String); N]) -> String {
-    let mut shown = format!("{}\n", printable(heading));
-    for (label, value) in fields.iter().filter(|(_, value)| !value.is_empty()) {
-        // Writing to a String cannot fail.
-        let _ = writeln!(shown, "  {label:<15} {}", printable(value));
-    }
-    shown
-}
-
-/// A text of several lines, each with this indentation.
-pub fn lines(text: &str, indentation: &str) -> String {
-    let line = |line| format!("{indentation}{}\n", printable(line));
-    text.lines().map(line).collect()
-}
+/// Width of the labels of fields.
+const LABEL_WIDTH: usize = 15;
 
 pub fn settings(inbox: &Inbox) -> String {
     let schemes: Vec<_> = inbox.authentication.iter().map(scheme).collect();
@@ -45,25 +32,23 @@ pub fn settings(inbox: &Inbox) -> String {
         let number = pluralize(inbox.failed, "delivery", "deliveries");
         format!("{number}: tidings inbox deliveries {} --failed", inbox.name)
     });
-    fields(
-        &inbox.name,
-        [
-            ("address", inbox.url.clone()),
-            ("secret", secret.unwrap_or_default()),
-            ("old secrets", until.join(", ")),
-            ("authentication", schemes.join(", or ")),
-            ("mapping", mapping(inbox)),
-            ("namespace", inbox.namespace.clone()),
-            ("owner", owner),
-            ("failed", failed.unwrap_or_default()),
-        ],
-    )
+    let fields = [
+        ("address", inbox.url.clone()),
+        ("secret", secret.unwrap_or_default()),
+        ("old secrets", until.join(", ")),
+        ("authentication", schemes.join(", or ")),
+        ("mapping", mapping(inbox)),
+        ("namespace", inbox.namespace.clone()),
+        ("owner", owner),
+        ("failed", failed.unwrap_or_default()),
+    ];
+    described(&inbox.name, LABEL_WIDTH, fields)
 }
 
 /// Also the lines to paste into the sender's configuration.
 pub fn with_setup(inbox: &Inbox) -> String {
     match &inbox.setup {
-        Some(setup) => format!("{}\n{}", settings(inbox), lines(setup.reveal(), "")),
+        Some(setup) => settings(inbox) + "\n" + &printable_lines(setup.reveal(), ""),
         None => settings(inbox),
     }
 }
@@ -93,49 +78,22 @@ fn scheme(authentication: &InboxAuthentication) -> String {
 }
 
 pub fn list(inboxes: &[Inbox]) -> String {
-    if inboxes.is_empty() {
-        return "There are no inboxes. Add one with: tidings inbox add NAME --from PRESET\n"
-            .to_owned();
-    }
-    let row = |inbox: &Inbox| {
-        let last = inbox.last_delivery.as_ref();
-        printable_row([
-            &inbox.name,
-            &inbox.namespace,
-            if inbox.from.is_empty() {
-                "-"
-            } else {
-                &inbox.from
-            },
-            &format_number(inbox.failed),
-            &last.map_or_else(|| "never".to_owned(), |it| local_time::describe(it.time)),
-            &last.map_or_else(|| "-".to_owned(), |it| it.result.to_string()),
-        ])
-    };
-    let rows: Vec<_> = inboxes.iter().map(row).collect();
-    let heading = [
-        "NAME",
-        "NAMESPACE",
-        "FROM",
-        "FAILED",
-        "LAST DELIVERY",
-        "RESULT",
-    ];
-    let mut shown = table(&heading, &rows);
-    for inbox in inboxes {
-        if let Some(warning) = &inbox.warning {
-            // Writing to a String cannot fail.
-            let _ = writeln!(shown, "{}: {}", printable(&inbox.name), printable(warning));
-        }
-    }
-    shown
+    let shown = Table::of(inboxes)
+        .column("NAME", |it| &it.name)
+        .column("NAMESPACE", |it| &it.namespace)
+        .optional("FROM", |it| non_empty(&it.from))
+        .column("FAILED", |it| format_number(it.failed))
+        .column("LAST DELIVERY", |it| match &it.last_delivery {
+            Some(last) => local_time::describe(last.time),
+            None => "never".to_owned(),
+        })
+        .optional("RESULT", |it| Some(&it.last_delivery.as_ref()?.result))
+        .render_or("There are no inboxes. Add one with: tidings inbox add NAME --from PRESET");
+    shown + &warnings(inboxes.iter().map(|it| (&it.name, &it.warning)))
 }
 
 pub fn deliveries(deliveries: &[InboxDelivery]) -> String {
-    if deliveries.is_empty() {
-        return "No delivery has arrived yet.\n".to_owned();
-    }
-    let row = |delivery: &InboxDelivery| {
+    let details = |delivery: &InboxDelivery| {
         let mut details = [&*delivery.event, &*delivery.reason].concat();
         // Writing to a String cannot fail.
         if let Some(index) = delivery.index {
@@ -144,29 +102,28 @@ pub fn deliveries(deliveries: &[InboxDelivery]) -> String {
         if delivery.events > 1 {
             let _ = write!(details, ", and {} more", format_number(delivery.events - 1));
         }
-        printable_row([
-            &local_time::describe(delivery.time),
-            &delivery.address,
-            &format_bytes(delivery.bytes),
-            &delivery.result.to_string(),
-            &details,
-        ])
+        details
     };
-    let rows: Vec<_> = deliveries.iter().map(row).collect();
-    table(&["TIME", "SENDER", "SIZE", "RESULT", "DETAILS"], &rows)
+    Table::of(deliveries)
+        .column("TIME", |it| local_time::describe(it.time))
+        .column("SENDER", |it| &it.address)
+        .column("SIZE", |it| format_bytes(it.bytes))
+        .column("RESULT", |it| &it.result)
+        .column("DETAILS", details)
+        .render_or("No delivery has arrived yet.")
 }
 
 pub fn failed(list: &FailedDeliveries) -> String {
     if list.deliveries.is_empty() {
         return "There are no failed deliveries.\n".to_owned();
     }
-    let row = |it: &InboxDelivery| {
-        let (time, size) = (local_time::describe(it.time), format_bytes(it.bytes));
-        printable_row([&it.id, &time, &size, &it.reason])
-    };
-    let rows: Vec<_> = list.deliveries.iter().map(row).collect();
-    let shown = table(&["ID", "TIME", "SIZE", "REASON"], &rows);
-    match list.total.saturating_sub(rows.len() as u64) {
+    let shown = Table::of(&list.deliveries)
+        .column("ID", |it| &it.id)
+        .column("TIME", |it| local_time::describe(it.time))
+        .column("SIZE", |it| format_bytes(it.bytes))
+        .column("REASON", |it| &it.reason)
+        .render();
+    match list.total.saturating_sub(list.deliveries.len() as u64) {
         0 => shown,
         more => format!("{shown}and {} more\n", format_number(more)),
     }
@@ -174,31 +131,25 @@ pub fn failed(list: &FailedDeliveries) -> String {
 
 pub fn trial(result: &TrialResult) -> String {
     if let Some(problem) = &result.problem {
-        return format!(
-            "It would be stored as a failed delivery: {}\n",
-            printable(problem)
-        );
+        let problem = printable(problem);
+        return format!("It would be stored as a failed delivery: {problem}\n");
     }
     if result.events.is_empty() {
         return "It would be ignored: the mapping makes no event of it.\n".to_owned();
     }
     let events = result.events.iter().map(|event| {
-        let shown = fields(
-            &format!("{} {}", event.topic, event.r#type),
-            [
-                ("sentence", event.sentence.clone()),
-                ("severity", event.severity.clone()),
-                ("key", event.key.clone()),
-                ("namespace", event.namespace.clone()),
-                ("filter keys", event.filter_keys.join(", ")),
-                ("time", local_time::describe(event.time)),
-                ("node", event.node.clone()),
-            ],
-        );
-        format!(
-            "{shown}  payload\n{}",
-            lines(&format!("{:#}", event.payload), "    ")
-        )
+        let fields = [
+            ("sentence", event.sentence.clone()),
+            ("severity", event.severity.clone()),
+            ("key", event.key.clone()),
+            ("namespace", event.namespace.clone()),
+            ("filter keys", event.filter_keys.join(", ")),
+            ("time", local_time::describe(event.time)),
+            ("node", event.node.clone()),
+        ];
+        let heading = format!("{} {}", event.topic, event.r#type);
+        let payload = printable_lines(&format!("{:#}", event.payload), "    ");
+        described(&heading, LABEL_WIDTH, fields) + "  payload\n" + &payload
     });
     events.collect::<Vec<_>>().join("\n")
 }

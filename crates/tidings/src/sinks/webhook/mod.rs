@@ -11,7 +11,8 @@ use tidings_api_types::webhooks::{Secret, Settled, WebhookChange, WebhookDetails
 use tidings_client::{Client, Received};
 use tidings_delivery::Webhook;
 
-use crate::terminal::output::{self, OutputArgs, pluralize};
+use crate::process::exit_code::exit_code;
+use crate::terminal::output::{OutputArgs, pluralize};
 use crate::terminal::printable::printable;
 use delivery_args::{DeliveryArgs, start_position};
 
@@ -249,31 +250,19 @@ pub struct NamedArgs {
 
 pub async fn run(verb: WebhookVerb, client: Client) -> anyhow::Result<ExitCode> {
     match verb {
-        WebhookVerb::Add(AddArgs {
-            url,
-            name,
-            delivery,
-            output,
-        }) => {
-            let name = name.unwrap_or_else(|| Webhook::name_of_url(&url));
-            let is_generated = delivery.generate_secret;
-            let settings = delivery.change(Some(url), &client).await?;
+        WebhookVerb::Add(args) => {
+            let name = args.name.unwrap_or_else(|| Webhook::name_of_url(&args.url));
+            let is_generated = args.delivery.generate_secret;
+            let settings = args.delivery.change(Some(args.url), &client).await?;
             let added = client.set_webhook(&name, &settings, true).await;
             let added = added.with_context(|| format!("cannot add webhook {name}"))?;
-            print_webhook(
-                added,
-                settings.secret.flatten().filter(|_| is_generated),
-                output,
-            )?;
+            let generated = settings.secret.flatten().filter(|_| is_generated);
+            print_webhook(added, generated, args.output)?;
         }
-        WebhookVerb::Mod(ModArgs {
-            webhook,
-            url,
-            delivery,
-        }) => {
-            let is_generated = delivery.generate_secret;
-            let settings = delivery.change(url, &client).await?;
-            change(&client, &webhook, settings, is_generated).await?;
+        WebhookVerb::Mod(args) => {
+            let is_generated = args.delivery.generate_secret;
+            let settings = args.delivery.change(args.url, &client).await?;
+            change(&client, &args.webhook, settings, is_generated).await?;
         }
         WebhookVerb::Pause(webhook) => change(&client, &webhook, paused(true), false).await?,
         WebhookVerb::Resume(webhook) => change(&client, &webhook, paused(false), false).await?,
@@ -287,16 +276,12 @@ pub async fn run(verb: WebhookVerb, client: Client) -> anyhow::Result<ExitCode> 
         WebhookVerb::Del(NamedArgs { name, output }) => {
             let removed = client.delete_webhook(&name).await;
             let removed = removed.with_context(|| format!("cannot remove webhook {name}"))?;
-            output::print_response(&removed, output, |_, _| {
-                format!("removed webhook {}\n", printable(&name))
-            })?;
+            output.print_line(&removed, &format!("removed webhook {name}"))?;
         }
         WebhookVerb::List(output) => {
             let webhooks = client.list_webhooks().await;
             let webhooks = webhooks.context("cannot list the webhooks")?;
-            output::print_response(&webhooks, output, |all, terminal| {
-                render::all(all, terminal)
-            })?;
+            output.print(&webhooks, |terminal| render::all(&webhooks, terminal))?;
         }
         WebhookVerb::Show(NamedArgs { name, output }) => {
             let webhook = client.get_webhook(&name).await;
@@ -306,12 +291,8 @@ pub async fn run(verb: WebhookVerb, client: Client) -> anyhow::Result<ExitCode> 
         WebhookVerb::Test(NamedArgs { name, output }) => {
             let tested = client.check_webhook(&name, None, true).await;
             let tested = tested.with_context(|| format!("cannot test webhook {name}"))?;
-            output::print_response(&tested, output, |tested, terminal| {
-                render::tested(tested, terminal)
-            })?;
-            if !tested.ok {
-                return Ok(ExitCode::FAILURE);
-            }
+            output.print(&tested, |terminal| render::tested(&tested, terminal))?;
+            return Ok(exit_code(tested.ok));
         }
         WebhookVerb::Attempts(verb) => attempts(verb, &client).await?,
         WebhookVerb::Dead(verb) => dead(verb, &client).await?,
@@ -353,7 +334,7 @@ fn print_webhook(
         fields.insert("Secret".to_owned(), secret.reveal().into());
         webhook.secret = Some(secret.reveal().to_owned());
     }
-    output::print_response(&json, output, |_, terminal| render::one(&webhook, terminal))
+    output.print(&json, |terminal| render::one(&webhook, terminal))
 }
 
 async fn attempts(verb: AttemptsVerb, client: &Client) -> anyhow::Result<()> {
@@ -363,16 +344,16 @@ async fn attempts(verb: AttemptsVerb, client: &Client) -> anyhow::Result<()> {
             let attempts = client.list_attempts(&name, failed).await;
             let attempts =
                 attempts.with_context(|| format!("cannot list the attempts of {name}"))?;
-            output::print_response(&attempts, output, |attempts, terminal| {
-                render::attempts(attempts, &name, terminal)
+            output.print(&attempts, |terminal| {
+                render::attempts(&attempts, &name, terminal)
             })
         }
         AttemptsVerb::Show(AttemptArgs { webhook, id }) => {
             let NamedArgs { name, output } = webhook;
             let attempt = client.get_attempt(&name, id).await;
             let attempt = attempt.with_context(|| format!("cannot show attempt {id} of {name}"))?;
-            output::print_response(&attempt, output, |attempt, terminal| {
-                render::attempt(attempt, &name, terminal)
+            output.print(&attempt, |terminal| {
+                render::attempt(&attempt, &name, terminal)
             })
         }
         AttemptsVerb::Resend(AttemptArgs { webhook, id }) => {
@@ -380,7 +361,7 @@ async fn attempts(verb: AttemptsVerb, client: &Client) -> anyhow::Result<()> {
             let resent = client.repeat_attempt(&name, id).await;
             let resent = resent
                 .with_context(|| format!("cannot send the events of attempt {id} of {name}"))?;
-            output::print_response(&resent, output, |resent, _| sending_again(resent, &name))
+            output.print(&resent, |_| sending_again(&resent, &name))
         }
     }
 }
@@ -396,7 +377,7 @@ async fn dead(verb: DeadVerb, client: &Client) -> anyhow::Result<()> {
             let letters = client.list_dead_letters(&name).await;
             let letters =
                 letters.with_context(|| format!("cannot list the dead letters of {name}"))?;
-            return output::print_response(&letters, output, |letters, _| {
+            return output.print(&letters, |_| {
                 render::dead(&letters.dead_letters, letters.lost, &name)
             });
         }
@@ -410,7 +391,7 @@ async fn dead(verb: DeadVerb, client: &Client) -> anyhow::Result<()> {
                     "webhook {name} has no dead letter {id}; `tidings webhook dead list {name}` lists all"
                 );
             };
-            return output::print_response(&letters.json()["DeadLetters"][at], output, |_, _| {
+            return output.print(&letters.json()["DeadLetters"][at], |_| {
                 render::dead(&letters.dead_letters[at..=at], 0, &name)
             });
         }
@@ -425,8 +406,8 @@ async fn dead(verb: DeadVerb, client: &Client) -> anyhow::Result<()> {
         true => format!("cannot retry the dead letters of {name}"),
         false => format!("cannot drop the dead letters of {name}"),
     })?;
-    output::print_response(&settled, output, |settled, _| match send_again {
-        true => sending_again(settled, &name),
+    output.print(&settled, |_| match send_again {
+        true => sending_again(&settled, &name),
         false => format!("dropped {}\n", pluralize(settled.events, "event", "events")),
     })
 }

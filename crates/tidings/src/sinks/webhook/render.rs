@@ -8,9 +8,12 @@ use tidings_api_types::webhooks::{
     WebhookSummary, WebhookTestResult, WebhookTested, Webhooks,
 };
 
-use crate::terminal::output::{Style, TerminalStyle, format_number};
-use crate::terminal::printable::printable;
-use crate::terminal::table::table;
+use crate::terminal::output::{Style, TerminalStyle, format_index, format_number};
+use crate::terminal::printable::{escaped, printable};
+use crate::terminal::table::{Table, labelled, or_dash, warnings};
+
+/// What a list of webhooks shows if it is empty.
+pub const NO_WEBHOOKS: &str = "There are no webhooks. Add one with: tidings webhook add URL";
 
 /// The state of a webhook, colored by its severity.
 pub fn state(webhook: &WebhookSummary, terminal: TerminalStyle) -> String {
@@ -19,46 +22,20 @@ pub fn state(webhook: &WebhookSummary, terminal: TerminalStyle) -> String {
         Known(WebhookState::Paused) => Style::Dim,
         _ => Style::Red,
     };
-    terminal.paint(style, &text(&webhook.state))
-}
-
-/// A value of a response, escaped for a terminal.
-pub fn text(value: impl Display) -> String {
-    printable(&value.to_string()).into_owned()
-}
-
-pub fn or_dash(value: Option<impl Display>) -> String {
-    value.map_or_else(|| "-".to_owned(), text)
+    terminal.paint(style, &escaped(&webhook.state))
 }
 
 pub fn all(response: &Webhooks, terminal: TerminalStyle) -> String {
-    let rows: Vec<Vec<String>> = (response.webhooks.iter())
-        .map(|webhook| {
-            let summary = &webhook.summary;
-            vec![
-                text(&summary.name),
-                state(summary, terminal),
-                format_number(summary.lag),
-                text(&webhook.format),
-                text(&summary.url),
-                or_dash(summary.owner.as_ref().map(owner)),
-            ]
-        })
-        .collect();
-    if rows.is_empty() {
-        return "There are no webhooks. Add one with: tidings webhook add URL\n".to_owned();
-    }
-    let mut shown = table(
-        &["NAME", "STATE", "BEHIND", "FORMAT", "URL", "OWNER"],
-        &rows,
-    );
-    for WebhookDetails { summary, .. } in &response.webhooks {
-        if let Some(warning) = &summary.warning {
-            // Writing to a String cannot fail.
-            let _ = writeln!(shown, "{}: {}", text(&summary.name), text(warning));
-        }
-    }
-    shown
+    let shown = Table::of(&response.webhooks)
+        .column("NAME", |it| &it.summary.name)
+        .styled("STATE", |it| state(&it.summary, terminal))
+        .column("BEHIND", |it| format_number(it.summary.lag))
+        .column("FORMAT", |it| &it.format)
+        .column("URL", |it| &it.summary.url)
+        .optional("OWNER", |it| it.summary.owner.as_ref().map(owner))
+        .render_or(NO_WEBHOOKS);
+    let summaries = response.webhooks.iter().map(|it| &it.summary);
+    shown + &warnings(summaries.map(|it| (&it.name, &it.warning)))
 }
 
 /// The settings and the progress. Omits settings that have their usual value.
@@ -67,7 +44,7 @@ pub fn one(webhook: &WebhookDetails, terminal: TerminalStyle) -> String {
     let number = |number: u64| Some(format_number(number));
     let unless = |usual: u64, value: u64| number(value).filter(|_| value != usual);
     let seconds = |seconds: u64| Some(format!("{} s", format_number(seconds)));
-    let tries = webhook.give_up_tries.unwrap_or(GIVE_UP_TRIES);
+    let tries = webhook.give_up_tries.unwrap_or(GIVE_UP_TRIES).into();
     let fields = [
         ("url", Some(summary.url.clone())),
         ("owner", summary.owner.as_ref().map(owner)),
@@ -91,10 +68,7 @@ pub fn one(webhook: &WebhookDetails, terminal: TerminalStyle) -> String {
         ("timeout", seconds(webhook.timeout_s)),
         ("gives up after", seconds(webhook.give_up_after_s)),
         ("gives up on", list(&webhook.give_up_on)),
-        (
-            "tries if invalid",
-            unless(GIVE_UP_TRIES.into(), tries.into()),
-        ),
+        ("tries if invalid", unless(GIVE_UP_TRIES.into(), tries)),
         ("delivered up to", number(summary.index.get())),
         ("frames behind", number(summary.lag)),
         ("frames missed", number(summary.missed)),
@@ -102,9 +76,9 @@ pub fn one(webhook: &WebhookDetails, terminal: TerminalStyle) -> String {
     ];
     format!(
         "{} is {}\n{}{}",
-        terminal.paint(Style::Bold, &text(&summary.name)),
+        terminal.paint(Style::Bold, &escaped(&summary.name)),
         state(summary, terminal),
-        labelled(fields, 15, terminal),
+        labelled(present(fields), 15, terminal),
         problems(summary)
     )
 }
@@ -115,17 +89,10 @@ fn list(items: impl IntoIterator<Item = impl Display>) -> Option<String> {
     (!items.is_empty()).then(|| items.join(", "))
 }
 
-/// A line for each field that has a value.
-fn labelled<const N: usize>(
-    fields: [(&str, Option<String>); N],
-    width: usize,
-    terminal: TerminalStyle,
-) -> String {
-    let lines = fields.into_iter().filter_map(|(label, value)| {
-        let label = terminal.paint(Style::Dim, &format!("{label:<width$}"));
-        Some(format!("  {label}  {}\n", text(value?)))
-    });
-    lines.collect()
+/// The fields that have a value.
+fn present<const N: usize>(fields: [(&str, Option<String>); N]) -> Vec<(&str, String)> {
+    let present = |(label, value): (_, Option<String>)| Some((label, value?));
+    fields.into_iter().filter_map(present).collect()
 }
 
 /// The owner of a webhook, with the name of its token.
@@ -142,12 +109,15 @@ fn owner(owner: &Owner) -> String {
 
 /// Describes what keeps the webhook from receiving events, and what to do about it.
 fn problems(webhook: &WebhookSummary) -> String {
-    let (name, mut shown) = (text(&webhook.name), String::new());
+    let (name, mut shown) = (escaped(&webhook.name), String::new());
     if let Some(warning) = &webhook.warning {
-        let _ = writeln!(shown, "  warning: {}", text(warning));
+        let _ = writeln!(shown, "  warning: {}", escaped(warning));
     }
     if let Some(failing) = &webhook.failing {
-        let (attempts, error) = (format_number(failing.attempts.into()), text(&failing.error));
+        let (attempts, error) = (
+            format_number(failing.attempts.into()),
+            escaped(&failing.error),
+        );
         let _ = writeln!(
             shown,
             "  failed {attempts} times since {}: {error}",
@@ -155,7 +125,7 @@ fn problems(webhook: &WebhookSummary) -> String {
         );
     }
     if let Some(disabled) = &webhook.disabled {
-        let (since, reason) = (disabled.since, text(&disabled.reason));
+        let (since, reason) = (disabled.since, escaped(&disabled.reason));
         let _ = writeln!(shown, "  disabled since {since}: {reason}");
         let _ = writeln!(shown, "  to resume delivery: tidings webhook resume {name}");
     }
@@ -169,32 +139,22 @@ fn problems(webhook: &WebhookSummary) -> String {
 }
 
 pub fn attempts(response: &Attempts, name: &str, terminal: TerminalStyle) -> String {
-    let rows: Vec<Vec<String>> = (response.attempts.iter())
-        .map(|attempt| {
-            let answer = answer(attempt.location.as_deref(), &attempt.response);
-            vec![
-                attempt.id.to_string(),
-                attempt.time.to_string(),
-                format_number(attempt.index.get()),
-                event_name(attempt),
-                result(attempt.ok, attempt.status, terminal),
-                format!("{} ms", format_number(attempt.ms)),
-                answer.unwrap_or_else(|| or_dash(attempt.error.as_ref())),
-            ]
+    Table::of(&response.attempts)
+        .column("ID", |it| it.id)
+        .column("TIME", |it| it.time)
+        .column("INDEX", |it| format_index(it.index))
+        .column("EVENT", event_name)
+        .styled("RESULT", |it| result(it.ok, it.status, terminal))
+        .column("TOOK", |it| format!("{} ms", format_number(it.ms)))
+        .optional("ANSWER", |it| {
+            answer(it.location.as_deref(), &it.response).or(it.error.clone())
         })
-        .collect();
-    match rows.is_empty() {
-        true => format!("{} has no attempts to list\n", printable(name)),
-        false => table(
-            &["ID", "TIME", "INDEX", "EVENT", "RESULT", "TOOK", "ANSWER"],
-            &rows,
-        ),
-    }
+        .render_or(&format!("{} has no attempts to list", printable(name)))
 }
 
 /// Topic and key of the first event, and the number of the others.
 fn event_name(attempt: &Attempt) -> String {
-    let mut name = text(&attempt.topic);
+    let mut name = escaped(&attempt.topic);
     if !attempt.key.is_empty() {
         name = format!("{name} {}", shortened(&printable(&attempt.key)));
     }
@@ -245,11 +205,11 @@ pub fn attempt(attempt: &Attempt, name: &str, terminal: TerminalStyle) -> String
         ("index", Some(format_number(attempt.index.get()))),
         ("event ID", Some(attempt.event_id.clone())),
         ("attempt", Some(format_number(attempt.attempt.into()))),
-        ("status", attempt.status.map(text)),
+        ("status", attempt.status.map(escaped)),
         ("error", attempt.error.clone()),
         ("redirect to", attempt.location.clone()),
         ("response", response),
-        ("next attempt", attempt.retry_at.map(text)),
+        ("next attempt", attempt.retry_at.map(escaped)),
     ];
     let next = match attempt.kept {
         true => format!("to send it again: tidings webhook attempts resend {name} {id}"),
@@ -257,60 +217,40 @@ pub fn attempt(attempt: &Attempt, name: &str, terminal: TerminalStyle) -> String
     };
     format!(
         "{title} {result}\n{}  {next}\n",
-        labelled(fields, 12, terminal)
+        labelled(present(fields), 12, terminal)
     )
 }
 
 /// A table of dead letters. `lost` is the number of events in those that were dropped.
 pub fn dead(letters: &[DeadLetter], lost: u64, name: &str) -> String {
-    let rows: Vec<Vec<String>> = letters
-        .iter()
-        .map(|letter| {
-            let first = format_number(letter.first.get());
-            let frames = match letter.first == letter.last {
-                true => first,
-                false => format!("{first} – {}", format_number(letter.last.get())),
-            };
-            let reason = match letter.kept {
-                true => text(&letter.reason),
-                false => format!("{} (partly no longer retained)", text(&letter.reason)),
-            };
-            vec![
-                letter.id.to_string(),
-                format_number(letter.events),
-                frames,
-                letter.since.to_string(),
-                reason,
-            ]
+    let shown = Table::of(letters)
+        .column("ID", |it| it.id)
+        .column("EVENTS", |it| format_number(it.events))
+        .column("FRAMES", |it| match it.first == it.last {
+            true => format_index(it.first),
+            false => format!("{} – {}", format_index(it.first), format_index(it.last)),
         })
-        .collect();
-    let mut shown = match rows.is_empty() {
-        true => format!("{} has no dead letters\n", printable(name)),
-        false => table(&["ID", "EVENTS", "FRAMES", "SINCE", "REASON"], &rows),
-    };
-    if lost > 0 {
-        let lost = format_number(lost);
-        let _ = writeln!(
-            shown,
-            "{lost} more events are no longer retained by the timeline"
-        );
+        .column("SINCE", |it| it.since)
+        .column("REASON", |it| match it.kept {
+            true => it.reason.to_string(),
+            false => format!("{} (partly no longer retained)", it.reason),
+        })
+        .render_or(&format!("{} has no dead letters", printable(name)));
+    if lost == 0 {
+        return shown;
     }
-    shown
+    let lost = format_number(lost);
+    format!("{shown}{lost} more events are no longer retained by the timeline\n")
 }
 
 pub fn tested(response: &WebhookTested, terminal: TerminalStyle) -> String {
-    let rows: Vec<Vec<String>> = (response.servers.iter())
-        .map(|server| {
-            vec![
-                text(&server.node),
-                result(server.ok, None, terminal),
-                or_dash(server.status),
-                format!("{} ms", format_number(server.ms)),
-                test_error(server),
-            ]
-        })
-        .collect();
-    table(&["SERVER", "RESULT", "STATUS", "TIME", "ERROR"], &rows)
+    Table::of(&response.servers)
+        .column("SERVER", |it| &it.node)
+        .styled("RESULT", |it| result(it.ok, None, terminal))
+        .optional("STATUS", |it| it.status)
+        .column("TIME", |it| format!("{} ms", format_number(it.ms)))
+        .column("ERROR", test_error)
+        .render()
 }
 
 /// The error of a test, and what the receiver answered.
