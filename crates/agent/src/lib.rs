@@ -49,7 +49,7 @@ pub use config::{
     LimitsConfig, LinksConfig, LoadedConfig, LogConfig, LogFormat, LogLevel, NodeConfig, Origin,
     PEERS_ADDRESS_DEFAULT, PeersConfig, PoolProfile, Problem, RelayConfig, RetentionConfig,
     SERF_RPC_ADDRESS_DEFAULT, SerfConfig, ServerConfig, SocketConfig, SpoolConfig, StoreConfig,
-    StreamConfig, TimelineConfig, VerifyDepth, reference, sample,
+    StreamConfig, TimelineConfig, reference, sample,
 };
 pub use credentials::certificates::check_certificates;
 pub use credentials::secret_file::{SecretFileError, check_secret_files};

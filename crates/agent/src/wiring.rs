@@ -7,11 +7,11 @@ use std::time::{Duration, SystemTime};
 use tidings_api::{ApiConfig, ClientShare};
 use tidings_delivery::{AllowedNetworks, AllowedPaths, DeliveryConfig, DeliveryPolicy};
 use tidings_event::{Limits, Timestamp};
-use tidings_raft::{DiskLimits, QueueLimits, ReplicaConfig, VerifyHistory};
+use tidings_raft::{DiskLimits, QueueLimits, ReplicaConfig};
 use tidings_source::{GROUP_BYTES_MAX, Host};
 use tidings_timeline::{RetentionSettings, Settings};
 
-use crate::config::{Config, VerifyDepth};
+use crate::config::Config;
 use crate::credentials::token::TokenText;
 use crate::process::usable_memory::usable_memory;
 
@@ -103,10 +103,7 @@ pub(crate) fn replica_config(config: &Config, data_dir: &Path, node_id: u64) -> 
                 .max(2),
             ..tidings_timeline::BrokerConfig::default()
         },
-        verify: match config.store.verify_on_start {
-            VerifyDepth::Tail => VerifyHistory::Tail,
-            VerifyDepth::All => VerifyHistory::All,
-        },
+        verify: config.store.verify_on_start,
         archive: None,
         detach_archive: None,
         clock: Arc::new(|| Timestamp::from(SystemTime::now())),
@@ -147,6 +144,7 @@ pub(crate) fn api_config(config: &Config, token: Option<&TokenText>) -> ApiConfi
     api.http.token = token.and_then(|token| tidings_api::Token::new(token.as_str()));
     api.http.header_timeout = config.http.header_timeout;
     api.http.connections_max = config.http.connections_max;
+    // The setting is "off", "auto" or a number.
     let share = |configured| match configured {
         None => ClientShare::Off,
         Some(None) => ClientShare::Half,
@@ -165,7 +163,7 @@ pub(crate) fn api_config(config: &Config, token: Option<&TokenText>) -> ApiConfi
     let proxies = config.http.trusted_proxies.iter().map(String::as_str);
     api.http.trusted_proxies = tidings_api::TrustedProxies::parse(proxies).unwrap_or_default();
     api.http.header_bytes_max = config.http.header_bytes_max;
-    api.http.http2_streams_max = u32::try_from(config.http.http2_streams_max).unwrap_or(u32::MAX);
+    api.http.http2_streams_max = config.http.http2_streams_max;
     api.stream.enabled = config.stream.enabled;
     api.stream.backlog_frames = config.stream.backlog_frames;
     api.stream.heartbeat = config.stream.heartbeat;

@@ -30,5 +30,4 @@ pub use sections::{
     LimitsConfig, LinksConfig, LogConfig, LogFormat, LogLevel, NodeConfig, PEERS_ADDRESS_DEFAULT,
     PeersConfig, PoolProfile, RelayConfig, RetentionConfig, SERF_RPC_ADDRESS_DEFAULT, SerfConfig,
     ServerConfig, SocketConfig, SpoolConfig, StoreConfig, StreamConfig, TimelineConfig,
-    VerifyDepth,
 };

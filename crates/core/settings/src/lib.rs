@@ -2,6 +2,7 @@
 //!
 //! A section is a struct with its defaults, and a [`Section`] that lists a [`Setting`] for each field. A setting has a
 //! [`ValueFormat`], such as [`Size`] or [`List`]. A section can also have [`NamedInstances`] of itself.
+//! [`section!`] defines all of this from one list of fields.
 //!
 //! The agent's loader, `config check`, the reload, the sample file and the reference page use only these descriptions,
 //! so none of them can omit a setting. This crate is below the sources, so that each source can own its section.
@@ -11,6 +12,7 @@ mod formats;
 mod named_instances;
 mod raw_value;
 mod section;
+mod section_macro;
 mod setting;
 mod units;
 mod value_format;

@@ -22,6 +22,26 @@ pub struct Conflict {
 }
 
 impl Section {
+    /// A section without named instances.
+    pub const fn new(
+        name: &'static str,
+        description: &'static str,
+        settings: &'static [Setting],
+    ) -> Section {
+        Section {
+            name,
+            description,
+            settings,
+            instances: None,
+        }
+    }
+
+    /// Adds named instances.
+    pub const fn with_instances(mut self, instances: NamedInstances) -> Section {
+        self.instances = Some(instances);
+        self
+    }
+
     /// The settings that a named instance has. Empty if the section has no instances.
     pub fn instance_settings(&self) -> impl Iterator<Item = &'static Setting> + use<> {
         let except = self.instances.as_ref().map(|instances| instances.except);

@@ -75,15 +75,10 @@ impl Setting {
         }
     }
 
-    /// A setting whose new value takes effect after a reload.
-    pub const fn reloadable(
-        name: &'static str,
-        field: &'static dyn ConfigField,
-        description: &'static str,
-    ) -> Setting {
-        let mut setting = Setting::new(name, field, description);
-        setting.is_reloadable = true;
-        setting
+    /// Lets a reload apply a new value.
+    pub const fn reloadable(mut self) -> Setting {
+        self.is_reloadable = true;
+        self
     }
 
     /// Adds a flag of `tidings agent`.

@@ -1,29 +1,79 @@
 use std::path::Path;
 
 use tidings_delivery::{AllowedNetworks, OutgoingProxy};
-use tidings_settings::{List, OrOff, RawValue, Section, Setting, Text, ValueFormat};
+use tidings_settings::{List, OrOff, RawValue, Text, ValueFormat, section};
 
 /// The value of `delivery.proxy` that stands for the usual variables.
 const ENVIRONMENT: &str = "environment";
 
-/// `[delivery]`: what this server may access to deliver events.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct DeliveryConfig {
-    /// Allowed addresses and networks in addition to the public internet, such as `10.0.0.0/8`.
-    pub allow: Vec<String>,
-    /// Allowed programs, and directories of such programs.
-    pub exec: Vec<String>,
-    /// Directories below which files may be written.
-    pub files: Vec<String>,
-    /// URL of the proxy for webhooks and the keys of issuers, or `environment`.
-    pub proxy: Option<String>,
-    /// Domains, addresses and networks that are reached without the proxy.
-    pub no_proxy: Vec<String>,
-    /// Domains whose names only the proxy can resolve.
-    pub proxy_resolves: Vec<String>,
-    /// The proxies that the variables name, if `proxy` is `environment`. Not a setting.
-    pub proxy_of_environment: Option<OutgoingProxy>,
+section! {
+    /// What this server may access to deliver events to webhooks and other sinks: see
+    /// `docs/delivery.md`.
+    #[section(delivery)]
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct DeliveryConfig {
+        /// Addresses and networks of webhooks that are allowed in addition to the public internet.
+        /// All other private, loopback and link-local addresses are rejected, also if a host name
+        /// resolves to them: otherwise anyone who may add a webhook could reach everything that
+        /// this server can reach. With `--dev`, loopback is allowed by default.
+        #[setting(NETWORKS)]
+        allow: Vec<String> = Vec::new(),
+        /// Programs that may receive events (`exec:`), and directories of such programs. Anyone who
+        /// may add a webhook can run them as the agent's user, with any arguments.
+        #[setting(PROGRAMS)]
+        exec: Vec<String> = Vec::new(),
+        /// Directories below which events may be written to files (`file:`).
+        #[setting(DIRECTORIES)]
+        files: Vec<String> = Vec::new(),
+        /// HTTP proxy for webhooks and for the keys of issuers (`JwksUrl`). `"environment"` uses
+        /// the variables `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY`, also in lower
+        /// case. `delivery.allow` still applies to webhooks. NATS and Kafka are reached directly.
+        #[setting(OrOff(Proxy))]
+        proxy: Option<String> = None,
+        /// Hosts that are reached without the proxy. A domain includes its subdomains. Addresses
+        /// and networks apply to URLs that contain an address.
+        #[setting(HOSTS)]
+        no_proxy: Vec<String> = Vec::new(),
+        /// Domains whose names only the proxy can resolve, or `*` for all. This server cannot check
+        /// their addresses against `delivery.allow`, so the proxy has to.
+        #[setting(DOMAINS)]
+        proxy_resolves: Vec<String> = Vec::new(),
+    }
+    other_fields {
+        /// The proxies that the variables name, if `proxy` is `environment`.
+        proxy_of_environment: Option<OutgoingProxy>,
+    }
 }
+
+const NETWORKS: List = List {
+    what: "IP addresses and networks",
+    example: "10.0.0.0/8",
+    is_valid: |text| AllowedNetworks::parse([text]).is_some(),
+};
+
+const PROGRAMS: List = List {
+    what: "absolute paths",
+    example: "/usr/local/lib/tidings",
+    is_valid: |text| Path::new(text).is_absolute(),
+};
+
+const DIRECTORIES: List = List {
+    what: "absolute paths",
+    example: "/var/log/tidings",
+    is_valid: |text| Path::new(text).is_absolute(),
+};
+
+const HOSTS: List = List {
+    what: "domains, IP addresses and networks",
+    example: "corp.example",
+    is_valid: |text| is_domain(text) || AllowedNetworks::parse([text]).is_some(),
+};
+
+const DOMAINS: List = List {
+    what: "domains",
+    example: "slack.com",
+    is_valid: is_domain,
+};
 
 impl DeliveryConfig {
     /// Reads the variables that name a proxy. Returns a warning if they and `proxy` do not fit together.
@@ -95,87 +145,3 @@ fn is_domain(text: &str) -> bool {
     let is_name_byte = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
     text == "*" || !name.is_empty() && name.bytes().all(is_name_byte)
 }
-
-type Field<T, F> = tidings_settings::Field<DeliveryConfig, T, F>;
-
-pub(super) static SECTION: Section = Section {
-    name: "delivery",
-    description: "What this server may access to deliver events to webhooks and other sinks: see \
-                  `docs/delivery.md`.",
-    instances: None,
-    settings: &[
-        Setting::new(
-            "delivery.allow",
-            &Field::new(
-                |c| &mut c.allow,
-                List {
-                    what: "IP addresses and networks",
-                    example: "10.0.0.0/8",
-                    is_valid: |text| AllowedNetworks::parse([text]).is_some(),
-                },
-            ),
-            "Addresses and networks of webhooks that are allowed in addition to the public \
-             internet. All other private, loopback and link-local addresses are rejected, also \
-             if a host name resolves to them: otherwise anyone who may add a webhook could reach \
-             everything that this server can reach. With `--dev`, loopback is allowed by default.",
-        ),
-        Setting::new(
-            "delivery.exec",
-            &Field::new(
-                |c| &mut c.exec,
-                List {
-                    what: "absolute paths",
-                    example: "/usr/local/lib/tidings",
-                    is_valid: |text| Path::new(text).is_absolute(),
-                },
-            ),
-            "Programs that may receive events (`exec:`), and directories of such programs. \
-             Anyone who may add a webhook can run them as the agent's user, with any arguments.",
-        ),
-        Setting::new(
-            "delivery.files",
-            &Field::new(
-                |c| &mut c.files,
-                List {
-                    what: "absolute paths",
-                    example: "/var/log/tidings",
-                    is_valid: |text| Path::new(text).is_absolute(),
-                },
-            ),
-            "Directories below which events may be written to files (`file:`).",
-        ),
-        Setting::new(
-            "delivery.proxy",
-            &Field::new(|c| &mut c.proxy, OrOff(Proxy)),
-            "HTTP proxy for webhooks and for the keys of issuers (`JwksUrl`). `\"environment\"` uses \
-             the variables `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY`, also in lower \
-             case. `delivery.allow` still applies to webhooks. NATS and Kafka are reached directly.",
-        ),
-        Setting::new(
-            "delivery.no_proxy",
-            &Field::new(
-                |c| &mut c.no_proxy,
-                List {
-                    what: "domains, IP addresses and networks",
-                    example: "corp.example",
-                    is_valid: |text| is_domain(text) || AllowedNetworks::parse([text]).is_some(),
-                },
-            ),
-            "Hosts that are reached without the proxy. A domain includes its subdomains. Addresses \
-             and networks apply to URLs that contain an address.",
-        ),
-        Setting::new(
-            "delivery.proxy_resolves",
-            &Field::new(
-                |c| &mut c.proxy_resolves,
-                List {
-                    what: "domains",
-                    example: "slack.com",
-                    is_valid: is_domain,
-                },
-            ),
-            "Domains whose names only the proxy can resolve, or `*` for all. This server cannot \
-             check their addresses against `delivery.allow`, so the proxy has to.",
-        ),
-    ],
-};

@@ -2,37 +2,40 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use tidings_settings::{
-    Address, Conflict, File, OrOff, SECOND, Section, Setting, Switch, Text, TimeSpan,
-};
+use tidings_settings::{Address, Conflict, File, OrOff, SECOND, Switch, Text, TimeSpan, section};
 
-/// `[inboxes]`: how this agent accepts the webhooks of other systems.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct InboxesConfig {
-    /// Whether it accepts them at all.
-    pub enabled: bool,
-    /// How long a sender waits for the leader.
-    pub answer_within: Duration,
-    /// Address of a port that serves only inboxes.
-    pub address: Option<SocketAddr>,
-    /// How senders reach this agent. `None`: derived from the request for an inbox.
-    pub url: Option<String>,
-    /// PEM file with the certificate of that port. `None`: no TLS.
-    pub tls_cert: Option<PathBuf>,
-    /// PEM file with its private key. `None`: the file of the certificate contains it.
-    pub tls_key: Option<PathBuf>,
-}
-
-impl Default for InboxesConfig {
-    fn default() -> InboxesConfig {
-        InboxesConfig {
-            enabled: true,
-            answer_within: tidings_api::INBOX_ANSWER_WITHIN,
-            address: None,
-            url: None,
-            tls_cert: None,
-            tls_key: None,
-        }
+section! {
+    /// How this agent accepts the webhooks of other systems: see `docs/inboxes.md`.
+    #[section(inboxes)]
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct InboxesConfig {
+        /// Whether this agent accepts deliveries to inboxes. A relay that does stores the keys of
+        /// their signatures in its data directory.
+        #[setting(Switch)]
+        enabled: bool = true,
+        /// How long a delivery waits for the leader. After that, the agent writes it to its own
+        /// disk and answers 202. Keep it well below the timeout of your senders: Sentry's is one
+        /// second.
+        #[setting(TimeSpan(Duration::from_millis(10)..=SECOND.saturating_mul(60)))]
+        answer_within: Duration = tidings_api::INBOX_ANSWER_WITHIN,
+        /// IP address and port that serve only deliveries, so that the HTTP API need not be exposed
+        /// to senders. Port `0` picks a free port, which `listening.json` shows. The limits of
+        /// `[http]` apply to this port separately. The HTTP API accepts deliveries in any case.
+        #[setting(OrOff(Address), flag("--inbox-listen"))]
+        address: Option<SocketAddr> = None,
+        /// How senders reach the inboxes, such as `https://hooks.example` behind a load balancer.
+        /// `tidings inbox` prints addresses that begin with it. `"off"` uses the host that the
+        /// command has connected to.
+        #[setting(OrOff(Text))]
+        url: Option<String> = None,
+        /// PEM file with the certificate of `inboxes.address`, followed by any intermediate
+        /// certificates. `"off"` uses no TLS. The agent reads the file again when it changes.
+        #[setting(OrOff(File))]
+        tls_cert: Option<PathBuf> = None,
+        /// PEM file with the private key of `inboxes.tls_cert`. `"off"`: the file of the
+        /// certificate contains it.
+        #[setting(OrOff(File))]
+        tls_key: Option<PathBuf> = None,
     }
 }
 
@@ -73,57 +76,3 @@ impl InboxesConfig {
         })
     }
 }
-
-type Field<T, F> = tidings_settings::Field<InboxesConfig, T, F>;
-
-pub(super) static SECTION: Section = Section {
-    name: "inboxes",
-    description: "How this agent accepts the webhooks of other systems: see `docs/inboxes.md`.",
-    instances: None,
-    settings: &[
-        Setting::new(
-            "inboxes.enabled",
-            &Field::new(|c| &mut c.enabled, Switch),
-            "Whether this agent accepts deliveries to inboxes. A relay that does stores the keys \
-             of their signatures in its data directory.",
-        ),
-        Setting::new(
-            "inboxes.answer_within",
-            &Field::new(
-                |c| &mut c.answer_within,
-                TimeSpan(Duration::from_millis(10)..=SECOND.saturating_mul(60)),
-            ),
-            "How long a delivery waits for the leader. After that, the agent writes it to its own \
-             disk and answers 202. Keep it well below the timeout of your senders: Sentry's is \
-             one second.",
-        ),
-        Setting::new(
-            "inboxes.address",
-            &Field::new(|c| &mut c.address, OrOff(Address)),
-            "IP address and port that serve only deliveries, so that the HTTP API need not be \
-             exposed to senders. Port `0` picks a free port, which `listening.json` shows. The \
-             limits of `[http]` apply to this port separately. The HTTP API accepts deliveries in \
-             any case.",
-        )
-        .flag("--inbox-listen"),
-        Setting::new(
-            "inboxes.url",
-            &Field::new(|c| &mut c.url, OrOff(Text)),
-            "How senders reach the inboxes, such as `https://hooks.example` behind a load \
-             balancer. `tidings inbox` prints addresses that begin with it. `\"off\"` uses the \
-             host that the command has connected to.",
-        ),
-        Setting::new(
-            "inboxes.tls_cert",
-            &Field::new(|c| &mut c.tls_cert, OrOff(File)),
-            "PEM file with the certificate of `inboxes.address`, followed by any intermediate \
-             certificates. `\"off\"` uses no TLS. The agent reads the file again when it changes.",
-        ),
-        Setting::new(
-            "inboxes.tls_key",
-            &Field::new(|c| &mut c.tls_key, OrOff(File)),
-            "PEM file with the private key of `inboxes.tls_cert`. `\"off\"`: the file of the \
-             certificate contains it.",
-        ),
-    ],
-};

@@ -50,88 +50,88 @@ pub(super) static SECTION: Section = Section {
                   the pool and Nomad need a restart.",
     instances: None,
     settings: &[
-        Setting::reloadable(
+        Setting::new(
             "limits.event_bytes",
             &Field::new(|c| &mut c.event.event_bytes, Size(KIB..=64 * MIB)),
             "Size of one event, as encoded in its frame.",
-        ),
-        Setting::reloadable(
+        ).reloadable(),
+        Setting::new(
             "limits.transaction_bytes",
             &Field::new(|c| &mut c.event.transaction_bytes, Size(KIB..=256 * MIB)),
             "Size of all events of one transaction together, which is the length of their frame.",
-        ),
-        Setting::reloadable(
+        ).reloadable(),
+        Setting::new(
             "limits.transaction_events",
             &Field::new(|c| &mut c.event.transaction_events, Count(1..=1_000_000)),
             "Number of events in one transaction.",
-        ),
-        Setting::reloadable(
+        ).reloadable(),
+        Setting::new(
             "limits.name_bytes",
             &Field::new(|c| &mut c.event.name_bytes, Size(16..=4 * KIB)),
             "Length of each `Topic`, `Type` and `Namespace`.",
-        ),
-        Setting::reloadable(
+        ).reloadable(),
+        Setting::new(
             "limits.key_bytes",
             &Field::new(|c| &mut c.event.key_bytes, Size(16..=64 * KIB)),
             "Length of each `Key` and each entry of `FilterKeys`.",
-        ),
-        Setting::reloadable(
+        ).reloadable(),
+        Setting::new(
             "limits.filter_keys",
             &Field::new(|c| &mut c.event.filter_keys, Count(0..=4_096)),
             "Number of entries in `FilterKeys`.",
-        ),
-        Setting::reloadable(
+        ).reloadable(),
+        Setting::new(
             "limits.id_bytes",
             &Field::new(|c| &mut c.event.id_bytes, Size(26..=4 * KIB)),
             "Length of each `Id`, `Node` and `Source`.",
-        ),
-        Setting::reloadable(
+        ).reloadable(),
+        Setting::new(
             "limits.payload_depth",
             &Field::new(|c| &mut c.event.payload_depth, Count(1..=120)),
             "Nesting depth of objects and arrays in a payload. Common JSON parsers stop at 128 \
              levels, and the frame around the payload uses some of them.",
-        ),
-        Setting::reloadable(
+        ).reloadable(),
+        Setting::new(
             "limits.line_bytes",
             &Field::new(|c| &mut c.line_bytes, Size(KIB..=256 * MIB)),
             "Length of one line of an ndjson request, and size of the body of any other request.",
-        ),
-        Setting::reloadable(
+        ).reloadable(),
+        Setting::new(
             "limits.query_bytes",
             &Field::new(|c| &mut c.query_bytes, Size(256..=MIB)),
             "Length of a request's query string.",
-        ),
-        Setting::reloadable(
+        ).reloadable(),
+        Setting::new(
             "limits.body_pause",
             &Field::new(|c| &mut c.body_pause, TimeSpan(SECOND..=HOUR)),
             "How long a client may pause while it sends the body of a request. Then the request \
              is answered with 408. Between two lines of an ndjson request, the client may pause \
              for any time.",
-        ),
-        Setting::reloadable(
+        ).reloadable(),
+        Setting::new(
             "limits.body_timeout",
             &Field::new(|c| &mut c.body_timeout, TimeSpan(SECOND..=HOUR)),
             "How long the body of a request, or one line of an ndjson request, may take from its \
              first byte to its last. Then the request is answered with 408.",
-        ),
-        Setting::reloadable(
+        ).reloadable(),
+        Setting::new(
             "limits.buffered_bytes",
             &Field::new(|c| &mut c.buffered_bytes, Size(MIB..=64 * GIB)),
             "Memory for incomplete bodies and lines, for all requests together. Beyond it, \
              requests are answered with 503 and `Retry-After`. Deliveries to inboxes whose \
              signatures are not verified yet may use half as much in addition, and at least 50 MiB.",
-        ),
-        Setting::reloadable(
+        ).reloadable(),
+        Setting::new(
             "limits.page_bytes",
             &Field::new(|c| &mut c.page_bytes, Size(64 * KIB..=GIB)),
             "Size of one page of `/v1/state`. If there are more pages, the response contains a \
              token for the next one.",
-        ),
-        Setting::reloadable(
+        ).reloadable(),
+        Setting::new(
             "limits.restore_state_bytes",
             &Field::new(|c| &mut c.restore_state_bytes, Size(MIB..=16 * GIB)),
             "Size of the state in a snapshot that can be restored over HTTP. Decoding it takes \
              twice this memory. `tidings snapshot inspect` shows the size of the state in a file.",
-        ),
+        ).reloadable(),
     ],
 };

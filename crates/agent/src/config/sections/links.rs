@@ -3,25 +3,49 @@ use std::collections::BTreeMap;
 use tidings_api::LinkConfig;
 use tidings_event::LinkTemplate;
 use tidings_settings::{
-    Conflict, InstanceField, List, NamedInstances, OrAuto, OrOff, RawValue, Section, Setting, Text,
-    ValueFormat,
+    Conflict, InstanceField, List, NamedInstances, OrAuto, OrOff, RawValue, Text, ValueFormat,
+    section,
 };
 
 /// The table of the named links.
 const TOOLS: &str = "links.tools";
 
-/// `[links]`: links from events to other tools.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LinksConfig {
-    /// The address; `None` for no link.
-    pub url: Option<LinkTemplate>,
-    /// What the page shows; `None` for the link's name.
-    pub title: Option<String>,
-    /// The topics whose events have the link; all if it is empty.
-    pub topics: Vec<String>,
-    /// Further links, by name.
-    pub tools: BTreeMap<String, LinksConfig>,
+section! {
+    /// Links from events to other tools, such as Grafana, Kibana or Nomad's UI. The page and
+    /// `tidings explain` show them. Give all servers the same links; relays need none. Each further
+    /// link has a table `[links.tools.NAME]` with the same settings.
+    #[section(links, INSTANCES)]
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct LinksConfig {
+        /// The address, with fields of the event such as `${key}` and `${time-15m}`. An event that
+        /// lacks one of them has no such link.
+        #[setting(OrOff(Template))]
+        url: Option<LinkTemplate> = None,
+        /// The text of the link. `"auto"`: the name of its table.
+        #[setting(OrAuto(Text))]
+        title: Option<String> = None,
+        /// The topics whose events have the link. Empty: all.
+        #[setting(TOPICS)]
+        topics: Vec<String> = Vec::new(),
+    }
+    other_fields {
+        /// Further links, by name.
+        tools: BTreeMap<String, LinksConfig>,
+    }
 }
+
+const INSTANCES: NamedInstances = NamedInstances {
+    table: TOOLS,
+    noun: "link",
+    except: &[],
+    field: &InstanceField::<LinksConfig>(|c| &mut c.tools),
+};
+
+const TOPICS: List = List {
+    what: "topics",
+    example: "Allocation",
+    is_valid: |topic| !topic.is_empty() && !topic.contains([':', '*']),
+};
 
 /// The format of an address with fields.
 struct Template;
@@ -76,43 +100,3 @@ impl ValueFormat<LinkTemplate> for Template {
         "an `http` or `https` address with fields".to_owned()
     }
 }
-
-type Field<T, F> = tidings_settings::Field<LinksConfig, T, F>;
-
-pub(super) static SECTION: Section = Section {
-    name: "links",
-    description: "Links from events to other tools, such as Grafana, Kibana or Nomad's UI. The page and `tidings explain` \
-                  show them. Give all servers the same links; relays need none. Each further link has a table \
-                  `[links.tools.NAME]` with the same settings.",
-    instances: Some(NamedInstances {
-        table: TOOLS,
-        noun: "link",
-        except: &[],
-        field: &InstanceField::<LinksConfig>(|c| &mut c.tools),
-    }),
-    settings: &[
-        Setting::new(
-            "links.url",
-            &Field::new(|c| &mut c.url, OrOff(Template)),
-            "The address, with fields of the event such as `${key}` and `${time-15m}`. An event that lacks one of \
-             them has no such link.",
-        ),
-        Setting::new(
-            "links.title",
-            &Field::new(|c| &mut c.title, OrAuto(Text)),
-            "The text of the link. `\"auto\"`: the name of its table.",
-        ),
-        Setting::new(
-            "links.topics",
-            &Field::new(
-                |c| &mut c.topics,
-                List {
-                    what: "topics",
-                    example: "Allocation",
-                    is_valid: |topic| !topic.is_empty() && !topic.contains([':', '*']),
-                },
-            ),
-            "The topics whose events have the link. Empty: all.",
-        ),
-    ],
-};

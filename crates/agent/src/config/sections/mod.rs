@@ -46,7 +46,7 @@ pub use serf::{GOSSIP_ADDRESS_DEFAULT, PoolProfile, SERF_RPC_ADDRESS_DEFAULT, Se
 pub use server::ServerConfig;
 pub use socket::SocketConfig;
 pub use spool::SpoolConfig;
-pub use store::{StoreConfig, VerifyDepth};
+pub use store::StoreConfig;
 pub use stream::StreamConfig;
 pub use timeline::TimelineConfig;
 

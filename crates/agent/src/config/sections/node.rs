@@ -1,19 +1,28 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use tidings_settings::{RawValue, Section, Setting, Text, ValueFormat, parse_path};
+use tidings_settings::{RawValue, Text, ValueFormat, parse_path, section};
 
 use crate::config::installation::Installation;
 
-/// `[node]`: name and data directory of the agent.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NodeConfig {
-    /// Name of this node, and default `Node` of events. 1 to 128 characters of `A-Z a-z 0-9 . _ -`.
-    pub name: String,
-    /// Directory for all stored data.
-    pub data_dir: DataDir,
-    /// Which release created that directory. No setting controls this.
-    pub installation: Installation,
+section! {
+    /// Name and data directory of this agent.
+    #[section(node)]
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct NodeConfig {
+        /// Name of this node. Events that are published without a `Node` get this name. 1 to 128
+        /// characters of `A-Z a-z 0-9 . _ -`. The default is the host's name.
+        #[setting(NodeName, flag("--node"))]
+        name: String = host_name(),
+        /// Directory for all stored data. The agent creates it if it does not exist. Only one agent
+        /// can use a directory: a second one does not start.
+        #[setting(Directory, flag("--data-dir"))]
+        data_dir: DataDir = DataDir::At(PathBuf::from(DATA_DIR_DEFAULT)),
+    }
+    other_fields {
+        /// Which release created that directory.
+        installation: Installation,
+    }
 }
 
 /// The data directory of an agent.
@@ -30,16 +39,6 @@ pub const DATA_DIR_DEFAULT: &str = "/var/lib/tidings";
 
 /// Longest node name, as in Serf (`serf/config.go` NodeName).
 const NODE_NAME_BYTES_MAX: usize = 128;
-
-impl Default for NodeConfig {
-    fn default() -> NodeConfig {
-        NodeConfig {
-            name: host_name(),
-            data_dir: DataDir::At(PathBuf::from(DATA_DIR_DEFAULT)),
-            installation: Installation::default(),
-        }
-    }
-}
 
 /// The host's name as a node name: `-` replaces invalid characters. `tidings` if the host has no name.
 fn host_name() -> String {
@@ -121,27 +120,3 @@ impl ValueFormat<DataDir> for Directory {
         "directory".to_owned()
     }
 }
-
-type Field<T, F> = tidings_settings::Field<NodeConfig, T, F>;
-
-pub(super) static SECTION: Section = Section {
-    name: "node",
-    description: "Name and data directory of this agent.",
-    instances: None,
-    settings: &[
-        Setting::new(
-            "node.name",
-            &Field::new(|c| &mut c.name, NodeName),
-            "Name of this node. Events that are published without a `Node` get this name. 1 to \
-             128 characters of `A-Z a-z 0-9 . _ -`. The default is the host's name.",
-        )
-        .flag("--node"),
-        Setting::new(
-            "node.data_dir",
-            &Field::new(|c| &mut c.data_dir, Directory),
-            "Directory for all stored data. The agent creates it if it does not exist. Only one \
-             agent can use a directory: a second one does not start.",
-        )
-        .flag("--data-dir"),
-    ],
-};
