@@ -52,39 +52,32 @@ impl StatusSource for IndexReport {
 
     fn metrics(&self) -> Vec<Metric> {
         let status = self.0.status();
-        let gauge = |name, help, value| Metric {
-            name,
-            help,
-            is_counter: false,
-            value,
-        };
         vec![
-            gauge(
+            Metric::new(
                 "tidings_history_index_bytes",
                 "Size of the history's indexes on disk.",
                 status.file_bytes,
             ),
-            gauge(
+            Metric::new(
                 "tidings_history_index_memory_bytes",
                 "Memory of the history's indexes.",
                 status.memory_bytes,
             ),
-            gauge(
+            Metric::new(
                 "tidings_history_unindexed_bytes",
                 "Size of the history that has no index yet, which questions have to read.",
                 status.unindexed_bytes,
             ),
-            gauge(
+            Metric::new(
                 "tidings_history_index_failing",
                 "1 if the last attempt to build an index failed.",
                 u64::from(status.failure.is_some()),
             ),
-            Metric {
-                name: "tidings_history_index_damaged_total",
-                help: "Index files that were damaged, and are built again.",
-                is_counter: true,
-                value: status.damaged_files,
-            },
+            Metric::new(
+                "tidings_history_index_damaged_total",
+                "Index files that were damaged, and are built again.",
+                status.damaged_files,
+            ),
         ]
     }
 }

@@ -120,13 +120,10 @@ impl StatusSource for ArchiveReport {
             ("tidings_archive_evicted_segments_total", "Archived segments that this server has removed from its disk.", archive.evicted_segments),
         ];
         let metrics = metrics.into_iter().chain(snapshot_age);
-        let metric = |(name, help, value): (&'static str, _, _)| Metric {
-            name,
-            help,
-            is_counter: name.ends_with("_total"),
-            value,
-        };
-        metrics.map(metric).collect()
+
+        metrics
+            .map(|(name, help, value)| Metric::new(name, help, value))
+            .collect()
     }
 
     fn metric_families(&self) -> Vec<MetricFamily> {

@@ -150,72 +150,62 @@ impl PoolApi {
     }
 
     fn metrics(&self, stats: &PoolStats) -> Vec<Metric> {
-        let gauge = |name, help, value| Metric {
-            name,
-            help,
-            is_counter: false,
-            value,
-        };
-        let counter = |name, help, value| Metric {
-            is_counter: true,
-            ..gauge(name, help, value)
-        };
         let handlers = self.agent.handlers().report().handlers;
         let sum = |count: fn(&tidings_event_handlers::HandlerReport) -> u64| {
             handlers.iter().map(count).sum::<u64>()
         };
         let mut numbers = vec![
-            gauge(
+            Metric::new(
                 "tidings_pool_members_alive",
                 "Members of the pool that are alive.",
                 alive_count(stats) as u64,
             ),
-            gauge(
+            Metric::new(
                 "tidings_pool_members_failed",
                 "Members of the pool that failed.",
                 stats.failed as u64,
             ),
-            gauge(
+            Metric::new(
                 "tidings_pool_members_left",
                 "Members of the pool that left.",
                 stats.left as u64,
             ),
-            gauge(
+            Metric::new(
                 "tidings_pool_health_score",
                 "Serf's health score of this member: 0 is healthy.",
                 u64::from(stats.health_score),
             ),
-            counter(
+            Metric::new(
                 "tidings_pool_events_total",
                 "User events that this member received.",
                 *self.event_count.borrow(),
             ),
-            counter(
+            Metric::new(
                 "tidings_pool_queries_total",
                 "Queries that this member received.",
                 self.recent.lock().queries,
             ),
-            counter(
+            Metric::new(
                 "tidings_pool_dropped_total",
                 "Messages from and to other members that were dropped.",
                 dropped_count(stats),
             ),
-            counter(
+            Metric::new(
                 "tidings_pool_events_lost_total",
                 "User events that this agent missed and that no member can send again.",
                 stats.serf.events_lost,
             ),
-            counter(
+            Metric::new(
                 "tidings_handler_runs_total",
                 "Runs of handler scripts.",
                 sum(|handler| handler.runs),
             ),
-            counter(
+            Metric::new(
                 "tidings_handler_failures_total",
                 "Failed runs of handler scripts.",
                 sum(|handler| handler.failed),
             ),
-            counter(
+            Metric::new(
                 "tidings_handler_dropped_total",
                 "Events that a handler missed because its queue was full.",
                 sum(|handler| handler.dropped),
@@ -224,27 +214,27 @@ impl PoolApi {
         if let Some(recorder) = &self.recorder {
             let status = *recorder.lock();
             numbers.extend([
-                gauge(
+                Metric::new(
                     "tidings_recorder_waiting",
                     "Events and member changes that are not on the timeline yet.",
                     status.backlog.0 as u64,
                 ),
-                gauge(
+                Metric::new(
                     "tidings_recorder_waiting_bytes",
                     "Memory for the events and member changes that are not on the timeline yet.",
                     status.backlog.1 as u64,
                 ),
-                counter(
+                Metric::new(
                     "tidings_recorder_recorded_total",
                     "Events and member changes that this server recorded on the timeline.",
                     status.counters.recorded,
                 ),
-                counter(
+                Metric::new(
                     "tidings_recorder_dropped_total",
                     "Events and member changes that this server dropped because too many were pending.",
                     status.counters.dropped + status.missed,
                 ),
-                counter(
+                Metric::new(
                     "tidings_recorder_refused_total",
                     "Events that the timeline rejected as invalid.",
                     status.counters.rejected,

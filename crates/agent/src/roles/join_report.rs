@@ -57,12 +57,9 @@ impl StatusSource for JoinReport {
     }
 
     fn metrics(&self) -> Vec<Metric> {
-        vec![Metric {
-            name: "tidings_joins_failing",
-            help: "Configured addresses that this agent could not join yet.",
-            is_counter: false,
-            value: self.failures.lock().len() as u64,
-        }]
+        let help = "Configured addresses that this agent could not join yet.";
+        let failing = self.failures.lock().len() as u64;
+        vec![Metric::new("tidings_joins_failing", help, failing)]
     }
 }
 

@@ -11,6 +11,18 @@ pub struct Metric {
     pub value: u64,
 }
 
+impl Metric {
+    /// A counter if the name ends in `_total`, and a gauge otherwise.
+    pub fn new(name: &'static str, help: &'static str, value: u64) -> Metric {
+        Metric {
+            name,
+            help,
+            is_counter: name.ends_with("_total"),
+            value,
+        }
+    }
+}
+
 /// A metric for `/v1/metrics` with one value for each of several objects.
 #[derive(Clone, Debug)]
 pub struct MetricFamily {

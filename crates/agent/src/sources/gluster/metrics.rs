@@ -190,58 +190,48 @@ impl StatusSource for GlusterMetrics {
 
     fn metrics(&self) -> Vec<Metric> {
         let (rejected, dropped) = self.losses();
-        let gauge = |name, help, value| Metric {
-            name,
-            help,
-            is_counter: false,
-            value,
-        };
-        let counter = |name, help, value| Metric {
-            is_counter: true,
-            ..gauge(name, help, value)
-        };
         vec![
-            counter(
+            Metric::new(
                 "tidings_gluster_received_total",
                 "Datagrams that arrived at the sockets for Gluster's events.",
                 self.datagrams().received,
             ),
-            counter(
+            Metric::new(
                 "tidings_gluster_recorded_total",
                 "Gluster events that were stored on the timeline.",
                 self.recorded.read(),
             ),
-            counter(
+            Metric::new(
                 "tidings_gluster_spooled_total",
                 "Gluster events that were stored in this agent's spool.",
                 self.spooled.read(),
             ),
-            counter(
+            Metric::new(
                 "tidings_gluster_held_back_total",
                 "Gluster events that were not stored because the settings disable or limit them.",
                 self.suppressed.read(),
             ),
-            counter(
+            Metric::new(
                 "tidings_gluster_refused_total",
                 "Datagrams that were not valid Gluster events, and events that a server rejected.",
                 rejected,
             ),
-            counter(
+            Metric::new(
                 "tidings_gluster_dropped_total",
                 "Datagrams that the kernel dropped because they arrived faster than the agent could read them.",
                 dropped,
             ),
-            counter(
+            Metric::new(
                 "tidings_gluster_disallowed_total",
                 "Datagrams that were dropped because gluster.udp_from does not contain the sender.",
                 self.datagrams().disallowed,
             ),
-            gauge(
+            Metric::new(
                 "tidings_gluster_waiting",
                 "Gluster events in memory that are not stored yet.",
                 self.waiting(),
             ),
-            gauge(
+            Metric::new(
                 "tidings_gluster_waiting_bytes",
                 "Memory for Gluster events that are not stored yet.",
                 self.waiting_bytes.read(),

@@ -51,53 +51,40 @@ impl StatusSource for SocketMetrics {
 
     fn metrics(&self) -> Vec<Metric> {
         let counts = self.read();
-        let number = |name, help, is_counter, value| Metric {
-            name,
-            help,
-            is_counter,
-            value,
-        };
         vec![
-            number(
+            Metric::new(
                 "tidings_socket_connections",
                 "Programs that are connected to the local sockets.",
-                false,
                 counts.connections,
             ),
-            number(
+            Metric::new(
                 "tidings_socket_connections_refused_total",
                 "Connections that were rejected because there were too many.",
-                true,
                 counts.connections_rejected,
             ),
-            number(
+            Metric::new(
                 "tidings_socket_connections_cut_total",
                 "Connections that were closed because the program did not read its responses.",
-                true,
                 counts.connections_cut,
             ),
-            number(
+            Metric::new(
                 "tidings_socket_recorded_total",
                 "Events from the local sockets that were stored on the timeline.",
-                true,
                 counts.recorded,
             ),
-            number(
+            Metric::new(
                 "tidings_socket_spooled_total",
                 "Events from the local sockets that were stored in this agent's spool.",
-                true,
                 counts.spooled,
             ),
-            number(
+            Metric::new(
                 "tidings_socket_refused_total",
                 "Lines from the local sockets that were rejected as invalid.",
-                true,
                 counts.rejected,
             ),
-            number(
+            Metric::new(
                 "tidings_socket_not_taken_total",
                 "Lines from the local sockets that could not be accepted, so the program had to send them again.",
-                true,
                 counts.not_accepted,
             ),
         ]
