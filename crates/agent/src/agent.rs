@@ -14,7 +14,7 @@ use crate::config::conflicts::conflicts;
 use crate::credentials::certificates::http_tls;
 use crate::credentials::token::{TokenText, load_token};
 use crate::demo::{Demo, DemoError};
-use crate::error::{RunError, StartError};
+use crate::error::{ReloadError, RunError, StartError};
 use crate::full_disk;
 use crate::listening::Listening;
 use crate::pool::{self, PoolMember};
@@ -74,13 +74,11 @@ impl Agent {
         logging: Option<Logging>,
     ) -> Result<Agent, StartError> {
         if let Some(conflict) = conflicts(&config).into_iter().next() {
-            return Err(StartError::Config {
-                sentence: conflict.sentence,
-            });
+            return Err(StartError::config(conflict.sentence));
         }
         let mut credential_files = CredentialFiles::new(&config);
         let start = StartSettings::read(&config);
-        let mut token = load_token(&config.http).map_err(|source| StartError::Token { source })?;
+        let mut token = load_token(&config.http)?;
         let tls = http_tls(&config.http)?;
         let data_dir =
             OpenDataDir::create(&config.node.data_dir).map_err(|source| StartError::DataDir {
@@ -110,10 +108,10 @@ impl Agent {
                 let changed;
                 (http, changed) = served.await?;
                 for &credential in &changed {
-                    if let Err(reason) =
+                    if let Err(error) =
                         renew_at_start(credential, &config, &mut token, tls.as_ref())
                     {
-                        credential_files.report_failure(credential, &reason);
+                        credential_files.report_failure(credential, &error);
                     }
                 }
                 if !changed.is_empty() {
@@ -329,21 +327,17 @@ async fn pool_end(node: Option<Pool>) -> StopReason {
 }
 
 /// Renews a credential while the agent waits for space on its disk. Only the HTTP API runs then; the other subsystems
-/// read their files when they start. The error is a sentence.
+/// read their files when they start.
 fn renew_at_start(
     credential: Credential,
     config: &Config,
     token: &mut Option<TokenText>,
     tls: Option<&ServerTls>,
-) -> Result<(), String> {
+) -> Result<(), ReloadError> {
     match (credential, tls) {
-        (Credential::Token, _) => {
-            *token = load_token(&config.http).map_err(|error| crate::error_chain(&error))?;
-        }
+        (Credential::Token, _) => *token = load_token(&config.http)?,
         (Credential::HttpTls, Some(tls)) => {
-            if let Some(read) =
-                http_tls(&config.http).map_err(|error| crate::error_chain(&error))?
-            {
+            if let Some(read) = http_tls(&config.http)? {
                 tls.replace(&read);
             }
         }

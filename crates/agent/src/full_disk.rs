@@ -14,7 +14,7 @@ use tracing::warn;
 use crate::archive::open_archive;
 use crate::config::Config;
 use crate::credentials::token::TokenText;
-use crate::error::StartError;
+use crate::error::{Port, StartError};
 use crate::http_server::HttpServer;
 use crate::listening::{Listening, ListeningFile};
 use crate::process::reserved_port::ReservedPort;
@@ -73,12 +73,9 @@ pub(crate) async fn serve_until_space(
     time_min: Duration,
     changed: impl Future<Output = Vec<Credential>>,
 ) -> Result<(SocketAddr, Vec<Credential>), StartError> {
-    let unbound = |source| StartError::Listen { address, source };
+    let unbound = Port::Http.error(address);
     let port = ReservedPort::bind(address, config.http.free_port_when_taken).map_err(unbound)?;
-    let failed = |source| StartError::Timeline {
-        path: data_dir.to_owned(),
-        source: Box::new(source),
-    };
+    let failed = |source| StartError::timeline(data_dir, source);
     let node_id = stored_node_id(data_dir)
         .map_err(failed)?
         .unwrap_or_default();
@@ -92,18 +89,7 @@ pub(crate) async fn serve_until_space(
     let (timeline, _lock) = opened.map_err(failed)?;
     let broker = timeline.broker();
 
-    let listening = Listening {
-        http: port.address(),
-        https: tls.is_some(),
-        inboxes: None,
-        peer: None,
-        gossip: None,
-        serf_rpc: None,
-        sockets: Vec::new(),
-        gluster: Vec::new(),
-        pid: std::process::id(),
-        node: config.node.name.clone(),
-    };
+    let listening = Listening::new(&config.node.name, port.address(), tls.is_some());
     let listener = port.listen().map_err(unbound)?;
     let (api, shared) = (wiring::api_config(config, token), ApiShared::new());
     let grace = api.http.shutdown_grace;

@@ -41,7 +41,7 @@ impl HttpServer {
         let certificate = tls.as_ref().and_then(ServerTls::certificate);
         let names = certificate.into_iter().flat_map(|info| info.names);
         config.http.host_names.extend(names);
-        let server = role.api_server(config, &shared);
+        let server = ApiServer::new_sharing(role.backend(), config, &shared);
         HttpServer::run(server, grace, listener, shared, tls)
     }
 

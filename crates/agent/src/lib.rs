@@ -57,7 +57,7 @@ pub use credentials::token::{
     TOKEN_CHARS_MIN, TokenError, TokenFile, TokenText, configured_token, read_token,
 };
 pub use demo::{Demo, DemoError, SharedTimeline};
-pub use error::{RunError, StartError};
+pub use error::{Port, RunError, StartError};
 pub use listening::{LISTENING_FILE, Listening};
 pub use process::logging::Logging;
 pub use process::open_files::raise_open_file_limit;

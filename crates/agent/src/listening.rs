@@ -39,6 +39,22 @@ pub struct Listening {
 }
 
 impl Listening {
+    /// The addresses of this process while it has only the HTTP API.
+    pub(crate) fn new(node: &str, http: SocketAddr, https: bool) -> Listening {
+        Listening {
+            http,
+            https,
+            inboxes: None,
+            peer: None,
+            gossip: None,
+            serf_rpc: None,
+            sockets: Vec::new(),
+            gluster: Vec::new(),
+            pid: std::process::id(),
+            node: node.to_owned(),
+        }
+    }
+
     /// The URL of the HTTP API.
     pub fn url(&self) -> String {
         let scheme = if self.https { "https" } else { "http" };

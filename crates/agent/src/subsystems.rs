@@ -12,6 +12,7 @@ use tidings_events_socket::EventSink;
 use tidings_history::Indexer;
 use tidings_source::FollowerTask;
 use tidings_tls::ServerTls;
+use tokio::task::JoinSet;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::warn;
 
@@ -19,7 +20,7 @@ use crate::archive::{ArchiveReport, start_snapshots};
 use crate::config::Config;
 use crate::credentials::certificates::PresentedCertificates;
 use crate::credentials::token::TokenText;
-use crate::error::{RunError, StartError};
+use crate::error::{Port, RunError, StartError};
 use crate::history_indexer::start_indexer;
 use crate::http_server::HttpServer;
 use crate::listening::{LISTENING_FILE, Listening, ListeningFile};
@@ -27,9 +28,9 @@ use crate::pool::{PoolMember, PoolPlan};
 use crate::process::logging::Logging;
 use crate::process::reserved_port::ReservedPort;
 use crate::role_choice::is_relay;
+use crate::roles::Role;
 use crate::roles::join_report::{JoinReport, check_servers};
 use crate::roles::known_servers::{KnownServers, MemberTrust};
-use crate::roles::{Role, RolePorts};
 use crate::sources::followers::Followers;
 use crate::sources::gluster::{GlusterReceiver, GlusterServerId, RunningReceiver};
 use crate::sources::inboxes::Inboxes;
@@ -59,7 +60,7 @@ pub(crate) struct BoundSubsystems {
     task_logs: Option<TaskLogs>,
     join_report: Arc<JoinReport>,
     /// Checks the configured servers if there is no pool.
-    join_check: Option<AbortOnDropHandle<()>>,
+    background: JoinSet<()>,
     listening_file: ListeningFile,
 }
 
@@ -75,11 +76,9 @@ pub(crate) struct RunningSubsystems {
     counters: Option<CounterTask>,
     followers: Vec<FollowerTask>,
     task_logs: Option<TaskLogs>,
-    join_check: Option<AbortOnDropHandle<()>>,
-    /// Keeps the payload validators of a relay up to date.
-    validator_updates: Option<AbortOnDropHandle<()>>,
-    /// Warns about certificates that expire soon.
-    expiry_warnings: Option<AbortOnDropHandle<()>>,
+    /// Tasks that are aborted at the end: they check the configured servers, update the payload validators of a relay,
+    /// and warn about certificates that expire soon.
+    background: JoinSet<()>,
     /// Stores snapshots in the archive.
     archive_snapshots: Option<AbortOnDropHandle<()>>,
     sockets: RunningSockets,
@@ -98,26 +97,20 @@ impl BoundSubsystems {
         logging: Option<&Logging>,
     ) -> Result<BoundSubsystems, StartError> {
         // Bind the ports first, so that an invalid address is reported before a long recovery.
-        let unbound = |source| StartError::Listen { address, source };
+        let unbound = Port::Http.error(address);
         let port =
             ReservedPort::bind(address, config.http.free_port_when_taken).map_err(unbound)?;
-        let role_ports = RolePorts::bind(config, port.address())?;
+        let peers = &config.peers;
+        let bind_peer = || ReservedPort::bind(peers.address, peers.free_port_when_taken);
+        let peer = config.server.enabled.then(bind_peer).transpose();
+        let peer = peer.map_err(Port::Peers.error(peers.address))?;
         let pool_plan = PoolPlan::make(config, data_dir).await?;
-        let mut unavailable: Vec<_> = port.unavailable.into_iter().collect();
+        let mut unavailable = port.unavailable.clone();
         unavailable.extend(pool_plan.iter().flat_map(|plan| plan.unavailable.iter()));
 
-        let mut listening = Listening {
-            http: port.address(),
-            https: http_tls.is_some(),
-            inboxes: None,
-            peer: role_ports.peer(),
-            gossip: None,
-            serf_rpc: None,
-            sockets: Vec::new(),
-            gluster: Vec::new(),
-            pid: std::process::id(),
-            node: config.node.name.clone(),
-        };
+        let http = port.address();
+        let mut listening = Listening::new(&config.node.name, http, http_tls.is_some());
+        listening.peer = peer.as_ref().map(ReservedPort::address);
         let has_certificate = config.peers.tls_cert.is_some() || config.peers.secret_file.is_some();
         let trust = pool_plan.as_ref().map_or(MemberTrust::Full, |plan| {
             plan.trust(has_token, has_certificate)
@@ -125,16 +118,16 @@ impl BoundSubsystems {
         let known_servers = KnownServers::new(&config.peers.join, pool_plan.is_some(), trust);
         let known_servers = Arc::new(known_servers);
         let is_relay = is_relay(config, pool_plan.as_ref()).await;
-        let role = Role::start(config, data_dir, role_ports, &known_servers, is_relay).await?;
+        let role = Role::start(config, data_dir, http, peer, &known_servers, is_relay).await?;
         let replica = role.replica().cloned();
         let others = async move {
             let join_report = Arc::new(JoinReport::default());
-            let mut join_check = None;
+            let mut background = JoinSet::new();
             let pool = match pool_plan {
                 None => {
                     let addresses = config.peers.join.clone();
                     let check = check_servers(role.clone(), addresses, Arc::clone(&join_report));
-                    join_check = Some(AbortOnDropHandle::new(tokio::spawn(check)));
+                    background.spawn(check);
                     None
                 }
                 Some(plan) => {
@@ -183,7 +176,7 @@ impl BoundSubsystems {
                 followers,
                 task_logs,
                 join_report,
-                join_check,
+                background,
                 listening_file,
             })
         };
@@ -205,7 +198,8 @@ impl BoundSubsystems {
             Some(pool) => ApiShared::new().with_pool(pool.api()),
             None => ApiShared::new(),
         };
-        let mut inboxes = self.inboxes;
+        let (mut inboxes, mut background) = (self.inboxes, self.background);
+        let backend = self.role.backend();
         (inboxes.serve(&self.role, config)).map_err(|error| RunError::Http {
             reason: format!("cannot start the HTTP server for inboxes: {error}"),
         })?;
@@ -221,21 +215,20 @@ impl BoundSubsystems {
         let (http_tls, peers_tls) = (self.http_tls, self.role.tls());
         let certificates =
             PresentedCertificates::new(config, http_tls.as_ref(), inboxes.tls(), peers_tls);
-        if let Some(certificates) = &certificates {
+        if let Some(certificates) = certificates {
             shared = shared.with_status_source(certificates.clone());
+            background.spawn(certificates.warn_daily());
         }
-        let expiry_warnings = certificates
-            .map(|certificates| AbortOnDropHandle::new(tokio::spawn(certificates.warn_daily())));
-        let mut archive_snapshots = None;
+        let (mut archive_snapshots, mut indexer) = (None, None);
         if let Role::Server(server) = &self.role {
-            let (replica, failure) = (server.replica(), SnapshotFailure::default());
-            archive_snapshots = (server.archive())
+            let (replica, failure) = (&server.replica, SnapshotFailure::default());
+            archive_snapshots = server
+                .archive
+                .as_ref()
                 .map(|client| start_snapshots(replica, client, config, failure.clone()));
-            let report = ArchiveReport::new(replica, server.archive(), config, failure);
+            let report = ArchiveReport::new(replica, server.archive.as_ref(), config, failure);
             shared = shared.with_status_source(Arc::new(report));
-        }
-        let mut indexer = None;
-        if let Some(replica) = self.role.replica() {
+
             let started = start_indexer(replica, config, &self.data_dir, shared);
             let started = started.map_err(|error| RunError::Http {
                 reason: format!("cannot start the thread that indexes the history: {error}"),
@@ -243,17 +236,13 @@ impl BoundSubsystems {
             (indexer, shared) = (Some(started.0), started.1);
         }
         let payload_validators = shared.payload_validators();
-        let rules = shared.current_rules(&self.role.backend());
-        let validator_updates = match self.role.backend() {
-            Backend::Server(_) => None,
-            Backend::Relay(upstream) => {
-                let updates = shared.relay_catalog().keep_current(upstream);
-                Some(AbortOnDropHandle::new(tokio::spawn(updates)))
-            }
-        };
-        let counters = match self.role.backend() {
+        let rules = shared.current_rules(&backend);
+        let counters = match backend.clone() {
             Backend::Server(timeline) => Some(CounterTask::start(timeline, &mut shared)),
-            Backend::Relay(_) => None,
+            Backend::Relay(upstream) => {
+                background.spawn(shared.relay_catalog().keep_current(upstream));
+                None
+            }
         };
         let http = HttpServer::start(
             &self.role,
@@ -265,7 +254,6 @@ impl BoundSubsystems {
         .map_err(|error| RunError::Http {
             reason: format!("cannot start the HTTP server: {error}"),
         })?;
-        let backend = self.role.backend();
         let sink = TimelineSink::new(backend.clone(), payload_validators, self.gluster_server);
         let sink: Arc<dyn EventSink> = Arc::new(sink);
         let replica = self.role.replica();
@@ -287,9 +275,7 @@ impl BoundSubsystems {
             counters,
             followers: followers.flat_map(|it| it.start(replica)).collect(),
             task_logs: self.task_logs,
-            join_check: self.join_check,
-            validator_updates,
-            expiry_warnings,
+            background,
             archive_snapshots,
             listening_file: self.listening_file,
             role: self.role,
@@ -323,11 +309,7 @@ impl RunningSubsystems {
         if let Some(pool) = self.pool {
             pool.leave().await;
         }
-        drop((
-            self.join_check,
-            self.validator_updates,
-            self.expiry_warnings,
-        ));
+        drop(self.background);
         self.sockets.stop().await;
         if let Some(gluster) = self.gluster {
             gluster.stop().await;

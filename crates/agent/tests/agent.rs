@@ -366,7 +366,7 @@ async fn agent_does_not_start_if_the_api_is_exposed() {
     config.http.token_file = Some(token_file.clone());
     assert!(matches!(
         Agent::start(config.clone()).await.map(|_| ()),
-        Err(StartError::Token { .. })
+        Err(StartError::Token(_))
     ));
     // A valid token in a file that every user of this machine can read.
     std::fs::write(&token_file, "0123456789abcdef").unwrap();
@@ -374,9 +374,7 @@ async fn agent_does_not_start_if_the_api_is_exposed() {
     std::fs::set_permissions(&token_file, mode).unwrap();
     assert!(matches!(
         Agent::start(config).await.map(|_| ()),
-        Err(StartError::Token {
-            source: TokenError::Exposed { .. }
-        })
+        Err(StartError::Token(TokenError::Exposed { .. }))
     ));
     assert!(!data_dir.exists());
 }

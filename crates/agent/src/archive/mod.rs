@@ -2,7 +2,6 @@
 
 mod report;
 
-use std::fs;
 use std::sync::Arc;
 
 use tidings_archive::{ArchiveConfig, Bucket as _};
@@ -14,7 +13,7 @@ use tracing::{info, warn};
 
 pub(crate) use self::report::ArchiveReport;
 use crate::config::Config;
-use crate::credentials::secret_file::{check_snapshot_key, permission_warning};
+use crate::credentials::secret_file::{check_snapshot_key, permission_warnings};
 use crate::error::StartError;
 
 /// Checks the credentials and files of `[archive]`, and returns warnings about them. Sends no request to S3.
@@ -48,12 +47,8 @@ pub(crate) fn open_archive(
     let Some(bucket) = section.bucket_config() else {
         return Ok(None);
     };
-    let client = tidings_bucket::open(&bucket).map_err(|source| StartError::Archive {
-        source: Box::new(source),
-    })?;
-    check_snapshot_key(config).map_err(|error| StartError::Config {
-        sentence: crate::error_chain(&error),
-    })?;
+    let client = tidings_bucket::open(&bucket).map_err(Box::new)?;
+    check_snapshot_key(config).map_err(|error| StartError::config(crate::error_chain(&error)))?;
     tidings_child_environment::withhold(client.credential_variables());
     for warning in key_file_warnings(config) {
         warn!("{warning}");
@@ -91,7 +86,5 @@ pub(crate) fn start_snapshots(
 fn key_file_warnings(config: &Config) -> Vec<String> {
     let archive = &config.archive;
     let files = [&archive.credentials_file, &archive.snapshot_key_file];
-    let files = files.into_iter().flatten();
-    let warnings = files.filter_map(|path| permission_warning(path, &fs::metadata(path).ok()?));
-    warnings.collect()
+    permission_warnings(files.into_iter().filter_map(Option::as_deref))
 }

@@ -55,10 +55,7 @@ pub(super) fn conflict(config: &Config) -> Option<Conflict> {
         ),
         Some(_) => return None,
     };
-    Some(Conflict {
-        settings: vec![name],
-        sentence: format!("{name} {problem}"),
-    })
+    Some(Conflict::of(name, problem))
 }
 
 #[cfg(test)]

@@ -126,28 +126,18 @@ fn server_conflict(config: &Config) -> Vec<Conflict> {
     let Config { server, peers, .. } = config;
     let mut found = Vec::new();
     if !server.enabled {
-        for (name, is_set) in [
-            ("server.bootstrap_expect", server.bootstrap_expect > 0),
-            ("server.standby", server.standby),
-        ] {
-            if is_set {
-                found.push(Conflict {
-                    settings: vec![name],
-                    sentence: format!(
-                        "{name} only applies to a server of a cluster, and this agent is not one; set \
-                         server.enabled = true (flag --server)"
-                    ),
-                });
-            }
+        let problem = "only applies to a server of a cluster, and this agent is not one; set \
+                       server.enabled = true (flag --server)";
+        if server.bootstrap_expect > 0 {
+            found.push(Conflict::of("server.bootstrap_expect", problem));
+        }
+        if server.standby {
+            found.push(Conflict::of("server.standby", problem));
         }
     } else if server.standby && (server.bootstrap_expect > 0 || peers.join.is_empty()) {
-        found.push(Conflict {
-            settings: vec!["server.standby"],
-            sentence:
-                "server.standby makes a server join an existing cluster without a vote; leave \
-                       server.bootstrap_expect at 0, and set peers.join to the address of a server"
-                    .to_owned(),
-        });
+        let problem = "makes a server join an existing cluster without a vote; leave \
+                       server.bootstrap_expect at 0, and set peers.join to the address of a server";
+        found.push(Conflict::of("server.standby", problem));
     } else if peers.address.ip().is_unspecified() && peers.advertise.is_none() {
         found.push(Conflict {
             settings: vec!["peers.address", "peers.advertise"],

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use tidings_settings::{Section, Setting};
+use tidings_settings::{Conflict, Section, Setting};
 
 use crate::config::conflicts::conflicts;
 use crate::config::sections::{Config, SECTIONS};
@@ -24,7 +24,7 @@ pub(crate) struct MergedConfig {
 ///
 /// The result has a conflict. For example, `wanted` removes the token and changes to a local address, but the
 /// new address needs a restart.
-pub(crate) fn merge(running: &Config, wanted: &Config) -> Result<MergedConfig, String> {
+pub(crate) fn merge(running: &Config, wanted: &Config) -> Result<MergedConfig, Conflict> {
     let mut merged = MergedConfig {
         config: running.clone(),
         applied: Vec::new(),
@@ -45,10 +45,10 @@ pub(crate) fn merge(running: &Config, wanted: &Config) -> Result<MergedConfig, S
         let changed = changed_instance_settings(section, running, wanted);
         merged.needs_restart.extend(changed);
     }
-    match conflicts(&merged.config).first() {
-        Some(conflict) => Err(conflict.sentence.clone()),
-        None => Ok(merged),
-    }
+    conflicts(&merged.config)
+        .into_iter()
+        .next()
+        .map_or(Ok(merged), Err)
 }
 
 /// The full names of the settings that differ in named instances, or that of an instance which only one configuration has.
@@ -186,7 +186,7 @@ mod tests {
         running.http.token_file = Some(PathBuf::from("/t"));
         // Valid by itself, but the new address needs a restart.
         let wanted = Config::default();
-        let sentence = merge(&running, &wanted).unwrap_err();
+        let sentence = merge(&running, &wanted).unwrap_err().sentence;
         assert!(sentence.contains("no token protects it"), "{sentence}");
     }
 }

@@ -19,12 +19,9 @@ fn http_conflict(http: &HttpConfig) -> Option<Conflict> {
         ("http.tls_client_ca", http.tls_client_ca.is_some()),
     ];
     let (name, _) = others.into_iter().find(|(_, is_set)| *is_set)?;
-    Some(Conflict {
-        settings: vec![name],
-        sentence: format!(
-            "{name} is set, but http.tls_cert is not; set it to the file with the certificate of the HTTP API"
-        ),
-    })
+    let problem =
+        "is set, but http.tls_cert is not; set it to the file with the certificate of the HTTP API";
+    Some(Conflict::of(name, problem))
 }
 
 fn peers_conflict(peers: &PeersConfig) -> Option<Conflict> {

@@ -1,12 +1,13 @@
 //! The certificates that this agent presents to others: how they are loaded, and when they expire.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use serde_json::{Value, json};
 use tidings_api::{MetricFamily, StatusSource};
 use tidings_raft::PeersTls;
-use tidings_tls::{CertificateInfo, ServerTls, ServerTlsFiles};
+use tidings_tls::{CertificateInfo, ServerTls, ServerTlsError, ServerTlsFiles};
 use tracing::warn;
 
 use crate::config::exposure::is_loopback;
@@ -25,45 +26,39 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(86_400);
 
 /// Reads the files of `http.tls_…`. `None` if the HTTP API does not use TLS.
 pub(crate) fn http_tls(http: &HttpConfig) -> Result<Option<ServerTls>, StartError> {
-    let Some(cert) = &http.tls_cert else {
-        return Ok(None);
-    };
-    let files = ServerTlsFiles {
-        cert,
-        key: http.tls_key.as_deref(),
-        client_ca: http.tls_client_ca.as_deref(),
-    };
-    let read = ServerTls::from_files(files, &HTTP_PROTOCOLS);
-    read.map(Some).map_err(|source| StartError::HttpTls {
-        source: Box::new(source),
-    })
+    server_tls(&http.tls_cert, &http.tls_key, &http.tls_client_ca).map_err(StartError::HttpTls)
 }
 
 /// Reads the files of `inboxes.tls_…`. `None` if the port of the inboxes does not use TLS.
 pub(crate) fn inboxes_tls(inboxes: &InboxesConfig) -> Result<Option<ServerTls>, StartError> {
-    let files = inboxes.tls_cert.as_deref().map(|cert| ServerTlsFiles {
+    server_tls(&inboxes.tls_cert, &inboxes.tls_key, &None).map_err(StartError::InboxTls)
+}
+
+fn server_tls(
+    cert: &Option<PathBuf>,
+    key: &Option<PathBuf>,
+    client_ca: &Option<PathBuf>,
+) -> Result<Option<ServerTls>, Box<ServerTlsError>> {
+    let Some(cert) = cert else {
+        return Ok(None);
+    };
+    let files = ServerTlsFiles {
         cert,
-        key: inboxes.tls_key.as_deref(),
-        client_ca: None,
-    });
-    let read = files.map(|files| ServerTls::from_files(files, &HTTP_PROTOCOLS));
-    read.transpose().map_err(|source| StartError::InboxTls {
-        source: Box::new(source),
-    })
+        key: key.as_deref(),
+        client_ca: client_ca.as_deref(),
+    };
+    Ok(Some(ServerTls::from_files(files, &HTTP_PROTOCOLS)?))
 }
 
 /// Reads the certificates for connections between servers, or derives them from a secret. `None`: no TLS.
 pub(crate) fn peers_tls(config: &Config) -> Result<Option<PeersTls>, StartError> {
     let peers = &config.peers;
-    let failed = |source| StartError::Tls {
-        source: Box::new(source),
-    };
+    let failed = |source| StartError::Tls(Box::new(source));
     if let (Some(cert), Some(key), Some(ca)) = (&peers.tls_cert, &peers.tls_key, &peers.tls_ca) {
         let read = PeersTls::from_files(cert, key, ca);
         return read.map(Some).map_err(failed);
     }
-    let secrets = read_peers_secrets(peers).map_err(|source| StartError::Secret { source })?;
-    if let Some(file) = secrets {
+    if let Some(file) = read_peers_secrets(peers)? {
         if let Some(warning) = &file.warning {
             warn!("{warning}");
         }
@@ -75,8 +70,7 @@ pub(crate) fn peers_tls(config: &Config) -> Result<Option<PeersTls>, StartError>
         return Ok(None);
     }
     // Otherwise, every user of this machine could join the cluster, and read what the token protects.
-    let token = configured_token(&config.http).map_err(|source| StartError::Token { source })?;
-    let Some(file) = token else {
+    let Some(file) = configured_token(&config.http)? else {
         return Ok(None);
     };
     let derived = PeersTls::from_secrets([file.token.as_str()]).map_err(failed)?;

@@ -195,10 +195,12 @@ pub(crate) fn read_rpc_auth(config: &Config) -> Result<Option<String>, SecretFil
 
 /// Warnings about the files with secrets of sources. These read the files themselves, which need not exist yet.
 pub(crate) fn source_warnings(config: &Config) -> Vec<String> {
-    let files = config
-        .sources()
-        .into_iter()
-        .flat_map(|it| it.secret_files());
+    let sources = config.sources().into_iter();
+    permission_warnings(sources.flat_map(|it| it.secret_files()))
+}
+
+/// A sentence for each of these files that exists, and that every user of this machine can read.
+pub(crate) fn permission_warnings<'a>(files: impl Iterator<Item = &'a Path>) -> Vec<String> {
     let warning = |path: &Path| permission_warning(path, &fs::metadata(path).ok()?);
     files.filter_map(warning).collect()
 }
@@ -217,7 +219,7 @@ pub(crate) fn read_secret_file(path: &Path) -> io::Result<SecretFile> {
 }
 
 /// A sentence if every user of this machine can read the file.
-pub(crate) fn permission_warning(path: &Path, metadata: &Metadata) -> Option<String> {
+fn permission_warning(path: &Path, metadata: &Metadata) -> Option<String> {
     let mode = metadata.permissions().mode() & 0o777;
     (mode & 0o004 != 0).then(|| {
         format!(

@@ -21,7 +21,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_event_handlers::HandlerSpec;
 use tidings_gossip::Name;
 use tidings_recorder::{RecorderConfig, RecorderTask};
 use tidings_serf_agent::SerfAgent;
@@ -30,7 +29,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use tracing::{error, info, warn};
 
 use crate::config::Config;
-use crate::error::StartError;
+use crate::error::{ReloadError, StartError};
 use crate::roles::Role;
 use crate::roles::join_report::JoinReport;
 use crate::roles::known_servers::KnownServers;
@@ -67,27 +66,19 @@ impl PoolMember {
         servers: Arc<KnownServers>,
         join_report: Arc<JoinReport>,
     ) -> Result<PoolMember, StartError> {
-        let advertised = role.advertised();
-        let configured_tags = plan.plan.pool.tags.0.keys().cloned().collect();
-        // Set the tags before the start, so that the node's first message is not a change of its tags.
+        let advertised = role.advertised().clone();
         let gossip = plan.advertised();
-        plan.plan
-            .pool
-            .tags
-            .0
-            .extend(own_tags(&advertised, role.timeline_id(), gossip).0);
+        let node = &mut plan.plan.pool;
+        let configured_tags = node.tags.0.keys().cloned().collect();
+        // Set the tags before the start, so that the node's first message is not a change of its tags.
+        let own_tags = own_tags(&advertised, role.timeline_id(), gossip);
+        node.tags.0.extend(own_tags.0);
         if !config.gluster.udp.is_empty() {
-            plan.plan.pool.tags.0.extend([tags::gluster_tag()]);
+            node.tags.0.extend([tags::gluster_tag()]);
         }
-        let api_events = plan
-            .plan
-            .pool
-            .subscribe(SubscriptionMode::Immediate, EVENTS_MAX);
+        let api_events = node.subscribe(SubscriptionMode::Immediate, EVENTS_MAX);
         let recorder = role.replica().map(|replica| {
-            let events = plan
-                .plan
-                .pool
-                .subscribe(SubscriptionMode::Immediate, EVENTS_MAX);
+            let events = node.subscribe(SubscriptionMode::Immediate, EVENTS_MAX);
             let config = RecorderConfig {
                 node_name: config.node.name.clone(),
                 limits: config.limits.event.clone(),
@@ -99,9 +90,7 @@ impl PoolMember {
             warn!("{note}");
         }
         let agent = SerfAgent::start(plan.plan, plan.sockets).await;
-        let agent = Arc::new(agent.map_err(|source| StartError::Pool {
-            source: Box::new(source),
-        })?);
+        let agent = Arc::new(agent.map_err(Box::new)?);
         let pool = agent.pool().clone();
         info!(gossip = %pool.bind_addr(), member = %pool.name(), "started as a member of a pool");
 
@@ -143,23 +132,18 @@ impl PoolMember {
         self.agent.pool().clone()
     }
 
-    /// Replaces the configured handlers and tags. The error is a sentence.
-    pub(crate) async fn reload(&mut self, settings: ReloadableSettings) -> Result<(), String> {
-        let handlers: Vec<HandlerSpec> = settings.handlers;
+    /// Replaces the configured handlers and tags.
+    pub(crate) async fn reload(&mut self, settings: ReloadableSettings) -> Result<(), ReloadError> {
         let names: Vec<Name> = settings.tags.0.keys().cloned().collect();
         let removed = self
             .configured_tags
             .iter()
             .filter(|name| !names.contains(name));
         let removed = removed.cloned().collect();
-        let changed = self.agent.pool().change_tags(settings.tags, removed).await;
-        match changed {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => return Err(format!("serf.tags: {error}")),
-            Err(error) => return Err(error.to_string()),
-        }
+        let pool = self.agent.pool();
+        pool.change_tags(settings.tags, removed).await??;
         self.configured_tags = names;
-        self.agent.replace_handlers(handlers);
+        self.agent.replace_handlers(settings.handlers);
         Ok(())
     }
 

@@ -13,9 +13,10 @@ use tracing::warn;
 
 use crate::config::{Config, NodeConfig, PoolProfile, SerfConfig};
 use crate::credentials::secret_file::read_serf_secrets;
-use crate::error::StartError;
+use crate::error::{Port, StartError};
 use crate::pool::event_clock::EventClock;
 use crate::pool::tags;
+use crate::process::reserved_port::bind_or_use_free_port;
 use crate::roles::known_servers::MemberTrust;
 
 /// Where the node stores its members and clocks, to rejoin its pool after a restart.
@@ -45,9 +46,9 @@ impl PoolPlan {
         if config.serf.bind.is_none() {
             return Ok(None);
         }
-        let invalid = |sentence| StartError::Config { sentence };
-        let mut settings = serf_settings(config, data_dir).map_err(invalid)?;
-        let secrets = read_serf_secrets(config).map_err(|source| StartError::Secret { source })?;
+
+        let mut settings = serf_settings(config, data_dir)?;
+        let secrets = read_serf_secrets(config)?;
         for warning in &secrets.warnings {
             warn!("{warning}");
         }
@@ -74,34 +75,30 @@ impl PoolPlan {
                     }
                     written => written.map(|()| clock),
                 })
-                .map_err(|error| format!("cannot write in {}: {error}", data_dir.display()))?;
-            let plan = settings.plan().map_err(|error| error.to_string())?;
-            Ok((plan, clock))
+                .map_err(|error| StartError::config(format!("cannot write in {}: {error}", data_dir.display())))?;
+            let plan = settings.plan().map_err(StartError::config)?;
+            Ok::<_, StartError>((plan, clock))
         });
-        let planned = planned.await.map_err(|error| invalid(error.to_string()))?;
-        let (mut plan, event_clock) = planned.map_err(invalid)?;
+        let (mut plan, event_clock) = planned.await.map_err(StartError::config)??;
 
         // A node that received events before only gets those that it missed.
         let replay = plan.settings.replay_on_join || event_clock.has_events();
         let mut unavailable = Vec::new();
         let serf = &config.serf;
-        let wanted = plan.pool.bind;
+        let unbound = Port::Gossip.error(plan.pool.bind);
         let pool = bind_or_use_free_port(
-            wanted,
+            plan.pool.bind,
             serf.free_port_when_taken,
             PoolSockets::bind,
             &mut unavailable,
         );
-        let pool = pool.map_err(|source| StartError::ListenForGossip {
-            address: wanted,
-            source,
-        })?;
+        let pool = pool.map_err(unbound)?;
         let rpc = match serf.rpc_addr {
             None => None,
             Some(_) => {
                 let address = &plan.settings.rpc_addr;
                 let wanted: SocketAddr = address.parse().map_err(|_| {
-                    invalid(format!(
+                    StartError::config(format!(
                         "serf.rpc_addr is \"{address}\"; it must be an IP address and a port"
                     ))
                 })?;
@@ -112,19 +109,10 @@ impl PoolPlan {
                     listen,
                     &mut unavailable,
                 );
-                Some(rpc.map_err(|source| StartError::ListenForSerf {
-                    address: wanted,
-                    source,
-                })?)
+                Some(rpc.map_err(Port::SerfRpc.error(wanted))?)
             }
         };
-        let bound = pool
-            .udp
-            .local_addr()
-            .map_err(|source| StartError::ListenForGossip {
-                address: wanted,
-                source,
-            })?;
+        let bound = pool.udp.local_addr().map_err(unbound)?;
         plan.pool.bind = bound;
         let sockets = AgentSockets { pool, rpc };
         if serf.config_file.is_some() {
@@ -177,31 +165,14 @@ impl PoolPlan {
     }
 }
 
-/// Binds an address. If its port is in use and `use_free_port` is set, binds a free port instead and adds the
-/// address to `unavailable`.
-fn bind_or_use_free_port<T>(
-    wanted: SocketAddr,
-    use_free_port: bool,
-    bind: impl Fn(SocketAddr) -> io::Result<T>,
-    unavailable: &mut Vec<SocketAddr>,
-) -> io::Result<T> {
-    match bind(wanted) {
-        Err(error) if use_free_port && error.kind() == io::ErrorKind::AddrInUse => {
-            unavailable.push(wanted);
-            bind(SocketAddr::new(wanted.ip(), 0))
-        }
-        bound => bound,
-    }
-}
-
 /// The settings of the pool that a reload applies.
 pub(crate) struct ReloadableSettings {
     pub(super) handlers: Vec<HandlerSpec>,
     pub(super) tags: Tags,
 }
 
-/// Reads the settings that a reload applies. The error is a sentence.
-pub(crate) fn reloadable_settings(config: &Config) -> Result<ReloadableSettings, String> {
+/// Reads the settings that a reload applies.
+pub(crate) fn reloadable_settings(config: &Config) -> Result<ReloadableSettings, StartError> {
     let mut settings = serf_settings(config, Path::new(""))?;
     if !settings.role.is_empty() {
         settings
@@ -212,7 +183,7 @@ pub(crate) fn reloadable_settings(config: &Config) -> Result<ReloadableSettings,
     let handlers = handlers.collect::<Result<_, tidings_event_handlers::HandlerSpecError>>();
     let tags = settings.tags.iter();
     Ok(ReloadableSettings {
-        handlers: handlers.map_err(|error| error.to_string())?,
+        handlers: handlers.map_err(StartError::config)?,
         tags: Tags(
             tags.map(|(tag, value)| (tag.as_str().into(), value.as_str().into()))
                 .collect(),
@@ -221,13 +192,11 @@ pub(crate) fn reloadable_settings(config: &Config) -> Result<ReloadableSettings,
 }
 
 /// Converts the configuration to Serf's settings. It overrides those of `serf.config_file`.
-fn serf_settings(config: &Config, data_dir: &Path) -> Result<Settings, String> {
+fn serf_settings(config: &Config, data_dir: &Path) -> Result<Settings, StartError> {
     let (serf, default) = (&config.serf, SerfConfig::default());
     let file = serf.config_file.as_ref();
     let mut settings = match file {
-        Some(file) => {
-            Settings::read(std::slice::from_ref(file)).map_err(|error| error.to_string())?
-        }
+        Some(file) => Settings::read(std::slice::from_ref(file)).map_err(StartError::config)?,
         None => Settings::default(),
     };
     // A setting that is left at its default does not override the file.

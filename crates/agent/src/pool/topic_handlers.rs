@@ -4,17 +4,16 @@ use std::future::poll_fn;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use futures_util::TryStreamExt as _;
-use http::{HeaderMap, Method};
+
 use serde::Deserialize;
-use tidings_api::{FollowChunk, FollowRequest, FollowStart, ForwardRequest, Upstream as _};
+use tidings_api::{FollowChunk, FollowRequest, FollowStart, Upstream as _};
 use tidings_event::{Filter, FrameView, Index, NamespaceSet, Timestamp, TopicSet};
 use tidings_event_handlers::{Handlers, TimelineEvent};
 use tidings_timeline::SubscriptionError;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 
-use crate::roles::Role;
+use crate::roles::{Relay, Role, Server};
 
 /// How often the topics of the handlers are checked for changes.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -32,7 +31,7 @@ const START_PAGES_MAX: usize = 100;
 pub(super) async fn run(role: Role, handlers: Handlers) {
     let topics = subscribed_topics(&handlers);
     let mut next = match &role {
-        Role::Relay(relay) if !topics.is_empty() => Some(find_start(relay.relay(), &topics).await),
+        Role::Relay(relay) if !topics.is_empty() => Some(find_start(relay, &topics).await),
         _ => None,
     };
     loop {
@@ -47,9 +46,7 @@ pub(super) async fn run(role: Role, handlers: Handlers) {
             Role::Server(server) => {
                 follow_local_timeline(server, &handlers, &topics, &mut next).await
             }
-            Role::Relay(relay) => {
-                follow_servers(relay.relay(), &handlers, &topics, &mut next).await
-            }
+            Role::Relay(relay) => follow_servers(relay, &handlers, &topics, &mut next).await,
         }
     }
 }
@@ -70,12 +67,12 @@ fn filter(topics: &[String]) -> Filter {
 
 /// Follows the timeline of this server, until the stream ends or the topics change.
 async fn follow_local_timeline(
-    server: &crate::roles::Server,
+    server: &Server,
     handlers: &Handlers,
     topics: &[String],
     next: &mut Option<Index>,
 ) {
-    let broker = server.replica().broker();
+    let broker = server.replica.broker();
     let from = next.unwrap_or_else(|| broker.newest().next());
     let mut stream = broker.subscribe(filter(topics), from);
     while subscribed_topics(handlers) == topics {
@@ -100,10 +97,14 @@ async fn follow_local_timeline(
 ///
 /// The relay's first stream begins later than that: its spool sends events as soon as a server is back, and so do other
 /// publishers.
-async fn find_start(relay: &tidings_relay::Relay, topics: &[String]) -> Index {
+async fn find_start(relay: &Relay, topics: &[String]) -> Index {
     let started = Instant::now();
     let opened_at = loop {
-        match relay.follow(follow_request(topics, FollowStart::Now)).await {
+        match relay
+            .relay
+            .follow(follow_request(topics, FollowStart::Now))
+            .await
+        {
             Ok(stream) => break stream.considered().next(),
             Err(_) => sleep(RETRY_DELAY).await,
         }
@@ -113,7 +114,7 @@ async fn find_start(relay: &tidings_relay::Relay, topics: &[String]) -> Index {
         true => first_frame_within(relay, delay, opened_at).await,
         false => opened_at,
     };
-    let own = relay.first_published().await;
+    let own = relay.relay.first_published().await;
     own.map_or(by_time, |own| own.min(by_time))
 }
 
@@ -121,13 +122,14 @@ async fn find_start(relay: &tidings_relay::Relay, topics: &[String]) -> Index {
 ///
 /// Reads back until a whole page has no such event. A server's search by time would stop at the old events that spools
 /// send after an outage.
-async fn first_frame_within(relay: &tidings_relay::Relay, period: Duration, end: Index) -> Index {
+async fn first_frame_within(relay: &Relay, period: Duration, end: Index) -> Index {
     // From the elapsed time, because a machine may set its clock only when its network is back.
     let now = SystemTime::now();
     let recent = Timestamp::from(now - period)..=Timestamp::from(now);
     let (mut first, mut before) = (end, end.get());
     for _ in 0..START_PAGES_MAX {
-        let Some(page) = read_page(relay, before).await else {
+        let target = format!("/v1/history?namespace=*&limit=1000&before={before}");
+        let Some(page) = relay.get::<Page>(target).await else {
             break;
         };
         let mut events = page.frames.iter().flat_map(|frame| &frame.events);
@@ -164,17 +166,6 @@ struct PageEvent {
     time: Timestamp,
 }
 
-async fn read_page(relay: &tidings_relay::Relay, before: u64) -> Option<Page> {
-    let forwarding = relay.forward(ForwardRequest {
-        method: Method::GET,
-        target: format!("/v1/history?namespace=*&limit=1000&before={before}"),
-        headers: HeaderMap::new(),
-        body: Bytes::new(),
-    });
-    let pieces: Vec<Bytes> = forwarding.await.ok()?.body.try_collect().await.ok()?;
-    serde_json::from_slice(&pieces.concat()).ok()
-}
-
 fn follow_request(topics: &[String], from: FollowStart) -> FollowRequest {
     FollowRequest {
         filter: filter(topics),
@@ -190,13 +181,13 @@ fn follow_request(topics: &[String], from: FollowStart) -> FollowRequest {
 
 /// Follows the timeline through a relay, until the stream ends or the topics change.
 async fn follow_servers(
-    relay: &tidings_relay::Relay,
+    relay: &Relay,
     handlers: &Handlers,
     topics: &[String],
     next: &mut Option<Index>,
 ) {
     let from = next.map_or(FollowStart::Now, FollowStart::At);
-    let followed = relay.follow(follow_request(topics, from));
+    let followed = relay.relay.follow(follow_request(topics, from));
     let Ok(mut stream) = followed.await else {
         return sleep(RETRY_DELAY).await;
     };

@@ -13,18 +13,14 @@ pub(crate) struct ReservedPort {
     socket: TcpSocket,
     address: SocketAddr,
     /// The requested address, if its port was in use and a free one replaces it.
-    pub(crate) unavailable: Option<SocketAddr>,
+    pub(crate) unavailable: Vec<SocketAddr>,
 }
 
 impl ReservedPort {
     /// Binds the address. If its port is in use and `use_free_port` is set, binds a free port instead.
     pub(crate) fn bind(address: SocketAddr, use_free_port: bool) -> io::Result<ReservedPort> {
-        let (socket, unavailable) = match bind(address) {
-            Err(error) if use_free_port && error.kind() == io::ErrorKind::AddrInUse => {
-                (bind(SocketAddr::new(address.ip(), 0))?, Some(address))
-            }
-            bound => (bound?, None),
-        };
+        let mut unavailable = Vec::new();
+        let socket = bind_or_use_free_port(address, use_free_port, bind, &mut unavailable)?;
         Ok(ReservedPort {
             address: socket.local_addr()?,
             socket,
@@ -40,6 +36,23 @@ impl ReservedPort {
     /// Starts to accept connections.
     pub(crate) fn listen(self) -> io::Result<TcpListener> {
         self.socket.listen(ACCEPT_BACKLOG)?.into_std()
+    }
+}
+
+/// Binds an address. If its port is in use and `use_free_port` is set, binds a free port instead and adds the
+/// address to `unavailable`.
+pub(crate) fn bind_or_use_free_port<T>(
+    wanted: SocketAddr,
+    use_free_port: bool,
+    bind: impl Fn(SocketAddr) -> io::Result<T>,
+    unavailable: &mut Vec<SocketAddr>,
+) -> io::Result<T> {
+    match bind(wanted) {
+        Err(error) if use_free_port && error.kind() == io::ErrorKind::AddrInUse => {
+            unavailable.push(wanted);
+            bind(SocketAddr::new(wanted.ip(), 0))
+        }
+        bound => bound,
     }
 }
 

@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep_until};
 use tracing::error;
 
 use crate::config::Config;
+use crate::error::ReloadError;
 
 /// Time between two checks. Files count as changed once two checks agree, so that neither a half-written file nor a new
 /// certificate with the old key is read.
@@ -148,9 +149,9 @@ impl CredentialFiles {
     }
 
     /// Logs that a credential could not be renewed, and schedules another attempt.
-    pub(crate) fn report_failure(&mut self, credential: Credential, reason: &str) {
+    pub(crate) fn report_failure(&mut self, credential: Credential, error: &ReloadError) {
         error!(
-            reason,
+            reason = crate::error_chain(error),
             "cannot renew {}; the previous files stay in effect",
             credential.name()
         );

@@ -21,7 +21,7 @@ use crate::config::reload::{MergedConfig, merge};
 use crate::credentials::certificates::{has_peers_tls, http_tls, inboxes_tls};
 use crate::credentials::secret_file::read_rpc_auth;
 use crate::credentials::token::{TokenText, load_token};
-use crate::error_chain;
+use crate::error::{ReloadError, StartError};
 use crate::pool::{ReloadableSettings, reloadable_settings};
 use crate::process::logging::Logging;
 use crate::roles::NewTls;
@@ -62,50 +62,39 @@ pub(crate) type PendingReload = Pin<Box<dyn Future<Output = Option<Reload>> + Se
 impl RunningAgent {
     /// Prepares a reload. Returns `None` if the configuration is invalid, after logging the reason.
     pub(crate) fn prepare_reload(&self, config: &Config) -> Option<PendingReload> {
-        let reload = self
-            .read_reload(config)
-            .inspect_err(|reason| log_failure(reason));
-        let reload = reload.ok()?;
+        let reload = self.read_reload(config).inspect_err(log_failure).ok()?;
         let role = self.subsystems.role.clone();
         Some(Box::pin(async move {
             let settings = wiring::timeline_settings(&reload.merged.config);
             let applied = tokio::time::timeout(SETTINGS_TIMEOUT, role.apply_settings(settings));
-            match applied.await {
-                Ok(Ok(())) => Some(reload),
-                Ok(Err(reason)) => {
-                    log_failure(&reason);
-                    None
-                }
-                Err(_) => {
-                    log_failure("the timeline did not accept its settings in time; reload again");
-                    None
-                }
-            }
+            let applied = applied.await.unwrap_or(Err(ReloadError::SettingsTimeout));
+            applied.inspect_err(log_failure).ok()?;
+            Some(reload)
         }))
     }
 
-    fn read_reload(&self, config: &Config) -> Result<Reload, String> {
-        let mut merged = merge(&self.config, config)?;
+    fn read_reload(&self, config: &Config) -> Result<Reload, ReloadError> {
+        let mut merged =
+            merge(&self.config, config).map_err(|it| StartError::config(it.sentence))?;
         let credential_files = CredentialFiles::new(&merged.config);
         // The files may have changed even if the settings have not.
-        let token = load_token(&merged.config.http).map_err(|error| error_chain(&error))?;
+        let token = load_token(&merged.config.http)?;
         let role = &self.subsystems.role;
         let access = role.read_access(&merged.config, token.as_ref())?;
         let tls = role.read_tls(&merged.config)?;
         let http_tls = match self.subsystems.http.tls() {
-            Some(_) => http_tls(&merged.config.http).map_err(|error| error_chain(&error))?,
+            Some(_) => http_tls(&merged.config.http)?,
             None => None,
         };
         let pool = match &self.subsystems.pool {
             Some(_) => Some(reloadable_settings(&merged.config)?),
             None => None,
         };
-        let rpc_auth = read_rpc_auth(&merged.config).map_err(|error| error_chain(&error))?;
+        let rpc_auth = read_rpc_auth(&merged.config)?;
         let host = wiring::source_host(&merged.config);
         for source in merged.config.sources() {
             // The running instances read their files themselves. This only checks that they can.
-            let checked = source.instances(&host);
-            checked.map_err(|error| error_chain(&*error))?;
+            source.instances(&host).map_err(ReloadError::Source)?;
         }
         merged.needs_restart.extend(self.start.changed_files());
         if role.tls().is_some() != has_peers_tls(&merged.config) {
@@ -139,9 +128,9 @@ impl RunningAgent {
             credential_files,
         } = reload;
         if let (Some(member), Some(pool)) = (&mut self.subsystems.pool, pool)
-            && let Err(reason) = member.reload(pool).await
+            && let Err(error) = member.reload(pool).await
         {
-            return log_failure(&reason);
+            return log_failure(&error);
         }
         if let Some(access) = access {
             self.subsystems.role.apply_access(access);
@@ -161,9 +150,9 @@ impl RunningAgent {
             || self.config.stream != merged.config.stream
             || self.config.limits != merged.config.limits;
         if is_http_changed
-            && let Err(reason) = self.replace_http_server(&merged.config, token.as_ref())
+            && let Err(error) = self.replace_http_server(&merged.config, token.as_ref())
         {
-            return log_failure(&reason);
+            return log_failure(&error);
         }
         if let Some(tls) = tls {
             tls.apply();
@@ -188,16 +177,16 @@ impl RunningAgent {
         match self.try_renew(credential) {
             Ok(true) => info!("renewed {}", credential.name()),
             Ok(false) => {}
-            Err(reason) => self.credential_files.report_failure(credential, &reason),
+            Err(error) => self.credential_files.report_failure(credential, &error),
         }
     }
 
-    /// Returns whether anything has changed. The error is a sentence.
-    fn try_renew(&mut self, credential: Credential) -> Result<bool, String> {
+    /// Returns whether anything has changed.
+    fn try_renew(&mut self, credential: Credential) -> Result<bool, ReloadError> {
         let (config, role) = (self.config.clone(), self.subsystems.role.clone());
         match credential {
             Credential::Token => {
-                let token = load_token(&config.http).map_err(|error| error_chain(&error))?;
+                let token = load_token(&config.http)?;
                 if token == self.token {
                     return Ok(false);
                 }
@@ -205,14 +194,14 @@ impl RunningAgent {
                 self.token = token;
             }
             Credential::HttpTls => {
-                let tls = http_tls(&config.http).map_err(|error| error_chain(&error))?;
+                let tls = http_tls(&config.http)?;
                 let token = self.token.clone();
                 if self.replace_http_tls(tls) && token.is_none() {
                     self.replace_http_server(&config, token.as_ref())?;
                 }
             }
             Credential::InboxTls => {
-                let read = inboxes_tls(&config.inboxes).map_err(|error| error_chain(&error))?;
+                let read = inboxes_tls(&config.inboxes)?;
                 match self.subsystems.inboxes.tls().zip(read) {
                     Some((running, read)) => running.replace(&read),
                     None => return Ok(false),
@@ -230,14 +219,14 @@ impl RunningAgent {
                 let Some(pool) = &self.subsystems.pool else {
                     return Ok(false);
                 };
-                let secret = read_rpc_auth(&config).map_err(|error| error_chain(&error))?;
+                let secret = read_rpc_auth(&config)?;
                 pool.replace_rpc_auth(secret.as_deref());
             }
             // A member that changed its key alone would no longer reach the others.
             Credential::SerfKey
                 if self.subsystems.pool.is_some() && self.start.has_new_serf_key() =>
             {
-                return Err("serf.encrypt_key_file has changed and needs a restart; `tidings keys` changes the key of a running pool".to_owned());
+                return Err(ReloadError::SerfKey);
             }
             Credential::SerfKey => return Ok(false),
         }
@@ -300,21 +289,21 @@ impl RunningAgent {
         &mut self,
         config: &Config,
         token: Option<&TokenText>,
-    ) -> Result<(), String> {
+    ) -> Result<(), ReloadError> {
         let subsystems = &mut self.subsystems;
         let api = wiring::api_config(config, token);
         let next = subsystems
             .http
             .start_next(&subsystems.role, api, &subsystems.http_listener)
-            .map_err(|error| format!("cannot start a new HTTP server: {error}"))?;
+            .map_err(ReloadError::HttpServer)?;
         // The old server finishes its requests in the background.
         let old = std::mem::replace(&mut subsystems.http, next);
         tokio::spawn(old.stop());
-        (subsystems.inboxes.serve(&subsystems.role, config))
-            .map_err(|error| format!("cannot start a new HTTP server for inboxes: {error}"))
+        (subsystems.inboxes.serve(&subsystems.role, config)).map_err(ReloadError::InboxServer)
     }
 }
 
-fn log_failure(reason: &str) {
+fn log_failure(error: &ReloadError) {
+    let reason = crate::error_chain(error);
     error!(reason, "the configuration was not reloaded");
 }

@@ -18,7 +18,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use tidings_api::{ApiConfig, ApiServer, ApiShared, Backend};
+use tidings_api::Backend;
 use tidings_raft::{PeersTls, Replica, discover};
 use tidings_recorder::{Member, MemberEntry};
 use tidings_relay::NewAccess;
@@ -27,7 +27,7 @@ use tidings_timeline::{Settings, TimelineId};
 use crate::config::Config;
 use crate::credentials::certificates::peers_tls;
 use crate::credentials::token::TokenText;
-use crate::error::StartError;
+use crate::error::{ReloadError, StartError};
 use crate::process::reserved_port::ReservedPort;
 use crate::roles::known_servers::KnownServers;
 pub(crate) use advertised::AdvertisedAddresses;
@@ -41,81 +41,48 @@ pub(crate) enum Role {
     Relay(Relay),
 }
 
-/// The ports of a role. They are bound, but do not accept connections yet.
-#[derive(Debug)]
-pub(crate) struct RolePorts {
-    /// Address of the HTTP API, which the role advertises.
-    http: SocketAddr,
-    /// Port for other servers.
-    peer: Option<ReservedPort>,
-}
-
-impl RolePorts {
-    /// Binds the configured ports.
-    pub(crate) fn bind(config: &Config, http: SocketAddr) -> Result<RolePorts, StartError> {
-        Ok(RolePorts {
-            http,
-            peer: match config.server.enabled {
-                true => Some(server::bind_peer_port(&config.peers)?),
-                false => None,
-            },
-        })
-    }
-
-    /// Address for other servers.
-    pub(crate) fn peer(&self) -> Option<SocketAddr> {
-        self.peer.as_ref().map(ReservedPort::address)
-    }
-}
-
 impl Role {
     /// Starts the role. It does not wait for other servers: see [`not_ready_reason`](Role::not_ready_reason).
+    /// `http` is the address of the HTTP API, and `peer` the port for other servers.
     pub(crate) async fn start(
         config: &Config,
         data_dir: &Path,
-        ports: RolePorts,
+        http: SocketAddr,
+        peer: Option<ReservedPort>,
         servers: &Arc<KnownServers>,
         is_relay: bool,
     ) -> Result<Role, StartError> {
         if is_relay {
-            let relay = Relay::start(config, data_dir, ports.http, servers).await;
+            let relay = Relay::start(config, data_dir, http, servers).await;
             return relay.map(Role::Relay);
         }
-        let server = match ports.peer {
-            None => Server::alone(config, data_dir, ports.http).await,
-            Some(peer) => Server::with_peers(config, data_dir, peer, ports.http, servers).await,
+        let server = match peer {
+            None => Server::alone(config, data_dir, http).await,
+            Some(peer) => Server::with_peers(config, data_dir, peer, http, servers).await,
         };
         server.map(Role::Server)
-    }
-
-    /// Creates the HTTP server for this role.
-    pub(crate) fn api_server(&self, config: ApiConfig, shared: &ApiShared) -> ApiServer {
-        match self {
-            Role::Server(server) => server.api_server(config, shared),
-            Role::Relay(relay) => relay.api_server(config, shared),
-        }
     }
 
     /// What serves the API, and accepts events from other sources.
     pub(crate) fn backend(&self) -> Backend {
         match self {
-            Role::Server(server) => server.replica().clone().into(),
-            Role::Relay(relay) => relay.relay().clone().into(),
+            Role::Server(server) => server.replica.clone().into(),
+            Role::Relay(relay) => relay.relay.clone().into(),
         }
     }
 
     /// The addresses to advertise to other agents.
-    pub(crate) fn advertised(&self) -> AdvertisedAddresses {
+    pub(crate) fn advertised(&self) -> &AdvertisedAddresses {
         match self {
-            Role::Server(server) => server.advertised().clone(),
-            Role::Relay(relay) => relay.advertised().clone(),
+            Role::Server(server) => &server.advertised,
+            Role::Relay(relay) => &relay.advertised,
         }
     }
 
     /// This server's replica of the timeline. `None` for a relay.
     pub(crate) fn replica(&self) -> Option<&Replica> {
         match self {
-            Role::Server(server) => Some(server.replica()),
+            Role::Server(server) => Some(&server.replica),
             Role::Relay(_) => None,
         }
     }
@@ -133,8 +100,8 @@ impl Role {
     /// The certificates with which it authenticates to servers.
     pub(crate) fn tls(&self) -> Option<&PeersTls> {
         match self {
-            Role::Server(server) => server.tls(),
-            Role::Relay(relay) => relay.tls(),
+            Role::Server(server) => server.tls.as_ref(),
+            Role::Relay(relay) => relay.tls.as_ref(),
         }
     }
 
@@ -142,7 +109,7 @@ impl Role {
     pub(crate) async fn members_on_timeline(&self) -> Vec<Member> {
         match self {
             Role::Server(server) => {
-                let entries = MemberEntry::all(&server.replica().state());
+                let entries = MemberEntry::all(&server.replica.state());
                 entries.into_iter().map(|entry| entry.member).collect()
             }
             Role::Relay(relay) => relay.members_on_timeline().await,
@@ -152,8 +119,8 @@ impl Role {
     /// Why the agent cannot serve requests yet, as a sentence. `None` if it can.
     pub(crate) fn not_ready_reason(&self) -> Option<String> {
         match self {
-            Role::Server(server) => server.not_ready_reason(),
-            Role::Relay(relay) => relay.not_ready_reason(),
+            Role::Server(server) => Some(server.replica.waits_for()?.to_string()),
+            Role::Relay(relay) => relay.relay.disconnected_reason(),
         }
     }
 
@@ -161,42 +128,45 @@ impl Role {
     pub(crate) fn cluster_summary(&self) -> String {
         match self {
             Role::Server(server) => server.cluster_summary(),
-            Role::Relay(relay) => relay.cluster_summary(),
+            Role::Relay(relay) => relay.relay.describe_server(),
         }
     }
 
     /// Waits for a fatal failure, and returns the reason.
     pub(crate) async fn failure(&self) -> String {
         match self {
-            Role::Server(server) => server.failure().await,
+            Role::Server(server) => server.replica.fatal().await.to_string(),
             // A relay retries after every failure, and shows it in its status.
             Role::Relay(_) => std::future::pending().await,
         }
     }
 
-    /// Changes the settings of the timeline. The error is a sentence.
-    pub(crate) async fn apply_settings(&self, settings: Settings) -> Result<(), String> {
-        match self {
-            Role::Server(server) => server.apply_settings(settings).await,
-            // The servers configure the timeline.
-            Role::Relay(_) => Ok(()),
+    /// Changes the settings of the timeline. A relay leaves that to the servers.
+    pub(crate) async fn apply_settings(&self, settings: Settings) -> Result<(), ReloadError> {
+        // Compares with the timeline, not with the running configuration, which may never have been applied.
+        if let Some(replica) = self.replica()
+            && *replica.state().settings != settings
+        {
+            let proposed = replica.propose_settings(settings).await;
+            proposed.map_err(ReloadError::Settings)?;
         }
+        Ok(())
     }
 
     /// Changes the memory limit of the state.
     pub(crate) fn set_state_bytes_max(&self, bytes_max: u64) {
         if let Role::Server(server) = self {
-            server.replica().set_state_bytes_max(bytes_max);
+            server.replica.set_state_bytes_max(bytes_max);
         }
     }
 
     /// Reads the credentials for the HTTP API of servers again. `token` is that of this agent's own API. `None`: they
-    /// have not changed. The error is a sentence.
+    /// have not changed.
     pub(crate) fn read_access(
         &self,
         config: &Config,
         token: Option<&TokenText>,
-    ) -> Result<Option<NewAccess>, String> {
+    ) -> Result<Option<NewAccess>, ReloadError> {
         match self {
             // Servers authenticate to each other with certificates.
             Role::Server(_) => Ok(None),
@@ -207,25 +177,23 @@ impl Role {
     /// Uses new credentials for the HTTP API of servers.
     pub(crate) fn apply_access(&self, access: NewAccess) {
         if let Role::Relay(relay) = self {
-            relay.relay().apply_access(access);
+            relay.relay.apply_access(access);
         }
     }
 
     /// Reads the certificates for connections to servers again. The result must be
-    /// [applied](NewTls::apply). The error is a sentence.
-    pub(crate) fn read_tls(&self, config: &Config) -> Result<Option<NewTls>, String> {
+    /// [applied](NewTls::apply).
+    pub(crate) fn read_tls(&self, config: &Config) -> Result<Option<NewTls>, StartError> {
         let Some(running) = self.tls().cloned() else {
             return Ok(None);
         };
-        let read = peers_tls(config).map_err(|error| crate::error_chain(&error))?;
-        Ok(read.map(|read| NewTls { running, read }))
+        Ok(peers_tls(config)?.map(|read| NewTls { running, read }))
     }
 
     /// Transfers the leadership to another server. Call this while the agent still serves requests.
     pub(crate) async fn transfer_leadership(&self) {
-        match self {
-            Role::Server(server) => server.transfer_leadership().await,
-            Role::Relay(_) => {}
+        if let Some(replica) = self.replica() {
+            replica.step_down().await;
         }
     }
 
@@ -233,7 +201,7 @@ impl Role {
     pub(crate) async fn shutdown(&self) {
         match self {
             Role::Server(server) => server.shutdown().await,
-            Role::Relay(relay) => relay.shutdown().await,
+            Role::Relay(relay) => relay.relay.shutdown().await,
         }
     }
 }

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
 use http::{HeaderMap, Method};
-use serde::{Deserialize as _, Deserializer};
+use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
-use tidings_api::{ApiConfig, ApiServer, ApiShared, ForwardRequest, Upstream as _};
+use tidings_api::{ForwardRequest, Upstream as _};
 use tidings_client::{ClientConfig, TlsConfig, Token};
 use tidings_raft::{PeersTls, discover, stored_node_id};
 use tidings_recorder::{MEMBER_TOPIC, Member};
@@ -17,7 +17,7 @@ use tracing::warn;
 use crate::config::Config;
 use crate::credentials::certificates::peers_tls;
 use crate::credentials::token::{TokenText, configured_token, read_token};
-use crate::error::StartError;
+use crate::error::{ReloadError, StartError};
 use crate::roles::advertised::AdvertisedAddresses;
 use crate::roles::known_servers::KnownServers;
 use crate::roles::server::{reachable_address, with_scheme};
@@ -29,9 +29,11 @@ const SPOOL_DIR: &str = "spool";
 /// streams from servers among its readers.
 #[derive(Clone)]
 pub(crate) struct Relay {
-    relay: tidings_relay::Relay,
-    advertised: AdvertisedAddresses,
-    tls: Option<PeersTls>,
+    /// The connection to the servers.
+    pub(crate) relay: tidings_relay::Relay,
+    pub(super) advertised: AdvertisedAddresses,
+    /// The certificates with which it authenticates to servers.
+    pub(super) tls: Option<PeersTls>,
 }
 
 impl Relay {
@@ -43,20 +45,15 @@ impl Relay {
         known_servers: &Arc<KnownServers>,
     ) -> Result<Relay, StartError> {
         if !matches!(stored_node_id(data_dir), Ok(None)) {
-            return Err(StartError::Config {
-                sentence: format!(
-                    "{} contains a timeline, but an agent that uses other servers without being one does \
-                     not store a timeline; start it with --server, or choose another directory with \
-                     --data-dir",
-                    data_dir.display()
-                ),
-            });
+            return Err(StartError::config(format!(
+                "{} contains a timeline, but an agent that uses other servers without being one does \
+                 not store a timeline; start it with --server, or choose another directory with \
+                 --data-dir",
+                data_dir.display()
+            )));
         }
-        let token = configured_token(&config.http)
-            .map_err(|source| StartError::Token { source })?
-            .map(|file| file.token);
-        let token = server_token(config, token.as_ref())
-            .map_err(|sentence| StartError::Config { sentence })?;
+        let token = configured_token(&config.http)?.map(|file| file.token);
+        let token = server_token(config, token.as_ref())?;
         let mut relay = relay_config(config, data_dir, token);
         let tls = peers_tls(config)?;
         relay.find_servers = find_servers(&config.peers.join, known_servers, tls.clone());
@@ -76,82 +73,52 @@ impl Relay {
         })
     }
 
-    pub(crate) fn api_server(&self, config: ApiConfig, shared: &ApiShared) -> ApiServer {
-        ApiServer::new_sharing(self.relay.clone(), config, shared)
-    }
-
-    pub(crate) fn not_ready_reason(&self) -> Option<String> {
-        self.relay.disconnected_reason()
-    }
-
-    pub(crate) fn cluster_summary(&self) -> String {
-        self.relay.describe_server()
-    }
-
-    /// The connection to the servers.
-    pub(crate) fn relay(&self) -> &tidings_relay::Relay {
-        &self.relay
-    }
-
-    /// The addresses to send to other agents.
-    pub(crate) fn advertised(&self) -> &AdvertisedAddresses {
-        &self.advertised
-    }
-
     /// The members of the pool that are recorded on the timeline. Empty while no server is reachable.
     pub(crate) async fn members_on_timeline(&self) -> Vec<Member> {
-        if self.not_ready_reason().is_some() {
+        if self.relay.disconnected_reason().is_some() {
             return Vec::new();
         }
+        let target = format!("/v1/state/{MEMBER_TOPIC}?namespace=*");
+        let entries: Vec<Entry> = self.get(target).await.unwrap_or_default();
+        let member = |entry: &Entry| serde_json::from_str(entry.payload.get()).ok();
+        entries.iter().filter_map(member).collect()
+    }
+
+    /// Requests JSON from a server. `None` after any failure.
+    pub(crate) async fn get<T: DeserializeOwned>(&self, target: String) -> Option<T> {
         let forwarding = self.relay.forward(ForwardRequest {
             method: Method::GET,
-            target: format!("/v1/state/{MEMBER_TOPIC}?namespace=*"),
+            target,
             headers: HeaderMap::new(),
             body: Bytes::new(),
         });
-        let Ok(answer) = forwarding.await else {
-            return Vec::new();
-        };
-        let pieces = answer.body.try_collect::<Vec<Bytes>>().await;
-        let body = pieces.map(|pieces| pieces.concat()).unwrap_or_default();
-        let entries: Vec<Entry> = serde_json::from_slice(&body).unwrap_or_default();
-        entries
-            .into_iter()
-            .filter_map(|entry| entry.payload)
-            .collect()
+        let pieces: Vec<Bytes> = forwarding.await.ok()?.body.try_collect().await.ok()?;
+        serde_json::from_slice(&pieces.concat()).ok()
     }
 
-    /// The certificates with which it authenticates to servers.
-    pub(crate) fn tls(&self) -> Option<&PeersTls> {
-        self.tls.as_ref()
-    }
-
-    /// Reads the credentials for servers again. `token` is that of the relay's own API. The error is a sentence.
+    /// Reads the credentials for servers again. `token` is that of the relay's own API.
     pub(crate) fn read_access(
         &self,
         config: &Config,
         token: Option<&TokenText>,
-    ) -> Result<Option<NewAccess>, String> {
+    ) -> Result<Option<NewAccess>, ReloadError> {
         let token = server_token(config, token)?;
-        let access = self.relay.prepare_access(token, server_tls(config));
-        access.map_err(|error| crate::error_chain(&error))
-    }
-
-    pub(crate) async fn shutdown(&self) {
-        self.relay.shutdown().await;
+        Ok(self.relay.prepare_access(token, server_tls(config))?)
     }
 }
 
 /// The token for servers: that in `relay.token_file`, or else that of the relay's own API. Reading them has checked
-/// their format. The error is a sentence.
-fn server_token(config: &Config, own: Option<&TokenText>) -> Result<Option<Token>, String> {
+/// their format.
+fn server_token(config: &Config, own: Option<&TokenText>) -> Result<Option<Token>, StartError> {
     let client_token = |token: &TokenText| Token::new(token.as_str()).ok();
     let Some(path) = &config.relay.token_file else {
         return Ok(own.and_then(client_token));
     };
     let file = read_token(path).map_err(|error| {
         let reason = crate::error_chain(&error);
-        format!("cannot use the token of relay.token_file: {reason}")
+        StartError::config(format!(
+            "cannot use the token of relay.token_file: {reason}"
+        ))
     })?;
     if let Some(warning) = file.warning {
         warn!("{warning}");
@@ -188,17 +155,11 @@ fn relay_config(config: &Config, data_dir: &Path, token: Option<Token>) -> Relay
     }
 }
 
-/// An entry of the state in a server's response. The payload is `None` if it is not a member.
+/// An entry of the state in a server's response.
 #[derive(serde::Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Entry {
-    #[serde(deserialize_with = "member_or_none")]
-    payload: Option<Member>,
-}
-
-fn member_or_none<'de, D: Deserializer<'de>>(payload: D) -> Result<Option<Member>, D::Error> {
-    let payload = Box::<RawValue>::deserialize(payload)?;
-    Ok(serde_json::from_str(payload.get()).ok())
+    payload: Box<RawValue>,
 }
 
 /// Returns a function that finds the HTTP addresses of the servers. The pool's tags contain them; otherwise the

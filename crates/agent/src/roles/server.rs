@@ -2,18 +2,17 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use tidings_api::{ApiConfig, ApiServer, ApiShared};
 use tidings_bucket::StorageClient;
 use tidings_raft::{
     OpenError, PeersConfig, PeersLimits, PeersTls, Replica, TcpTransport, stored_node_id,
 };
-use tidings_timeline::Settings;
+
 use tokio::net::TcpListener;
 
 use crate::archive::open_archive;
-use crate::config::{Config, HttpConfig, PeersConfig as PeersSettings};
+use crate::config::{Config, HttpConfig};
 use crate::credentials::certificates::peers_tls;
-use crate::error::StartError;
+use crate::error::{Port, StartError};
 use crate::process::reserved_port::ReservedPort;
 use crate::roles::advertised::AdvertisedAddresses;
 use crate::roles::known_servers::KnownServers;
@@ -25,17 +24,11 @@ const FIRST_NODE_ID: u64 = 1;
 /// An agent that stores the timeline, alone or together with other servers.
 #[derive(Clone)]
 pub(crate) struct Server {
-    replica: Replica,
-    advertised: AdvertisedAddresses,
-    tls: Option<PeersTls>,
-    archive: Option<Arc<StorageClient>>,
-}
-
-/// Binds the port for other servers.
-pub(crate) fn bind_peer_port(peers: &PeersSettings) -> Result<ReservedPort, StartError> {
-    let address = peers.address;
-    ReservedPort::bind(address, peers.free_port_when_taken)
-        .map_err(|source| StartError::ListenForPeers { address, source })
+    pub(crate) replica: Replica,
+    pub(super) advertised: AdvertisedAddresses,
+    /// The certificates with which servers authenticate to each other.
+    pub(super) tls: Option<PeersTls>,
+    pub(crate) archive: Option<Arc<StorageClient>>,
 }
 
 impl Server {
@@ -50,10 +43,7 @@ impl Server {
                 path: data_dir.to_owned(),
                 servers: members.len(),
             },
-            source => StartError::Timeline {
-                path: data_dir.to_owned(),
-                source: Box::new(source),
-            },
+            source => StartError::timeline(data_dir, source),
         };
         let node_id = stored_node_id(data_dir)
             .map_err(failed)?
@@ -80,22 +70,17 @@ impl Server {
         http: SocketAddr,
         known_servers: &KnownServers,
     ) -> Result<Server, StartError> {
-        let failed = |source| StartError::Timeline {
-            path: data_dir.to_owned(),
-            source: Box::new(source),
-        };
+        let failed = |source| StartError::timeline(data_dir, source);
         let is_new = stored_node_id(data_dir).map_err(failed)?.is_none();
         if is_new && config.server.bootstrap_expect == 0 && config.peers.join.is_empty() {
-            return Err(StartError::Config {
-                sentence: "this server has no data yet, and no cluster is configured; set peers.join \
+            return Err(StartError::config(
+                "this server has no data yet, and no cluster is configured; set peers.join \
                            (flag --join) to the peer address of another server to join its cluster, or \
                            create a new cluster with server.bootstrap_expect (flag --bootstrap-expect): \
-                           1 for a single server, or 3 on each of three servers"
-                    .to_owned(),
-            });
+                           1 for a single server, or 3 on each of three servers",
+            ));
         }
-        let address = config.peers.address;
-        let unbound = |source| StartError::ListenForPeers { address, source };
+        let unbound = Port::Peers.error(config.peers.address);
         let bound = port.address();
         let listener = port.listen().map_err(unbound)?;
         let listener = TcpListener::from_std(listener).map_err(unbound)?;
@@ -134,36 +119,6 @@ impl Server {
         })
     }
 
-    pub(crate) fn api_server(&self, config: ApiConfig, shared: &ApiShared) -> ApiServer {
-        ApiServer::new_sharing(self.replica.clone(), config, shared)
-    }
-
-    /// The timeline.
-    pub(crate) fn replica(&self) -> &Replica {
-        &self.replica
-    }
-
-    /// The client of the archive.
-    pub(crate) fn archive(&self) -> Option<&Arc<StorageClient>> {
-        self.archive.as_ref()
-    }
-
-    /// The addresses to send to other agents.
-    pub(crate) fn advertised(&self) -> &AdvertisedAddresses {
-        &self.advertised
-    }
-
-    /// The certificates with which servers authenticate to each other.
-    pub(crate) fn tls(&self) -> Option<&PeersTls> {
-        self.tls.as_ref()
-    }
-
-    pub(crate) fn not_ready_reason(&self) -> Option<String> {
-        self.replica
-            .waits_for()
-            .map(|waits_for| waits_for.to_string())
-    }
-
     pub(crate) fn cluster_summary(&self) -> String {
         let status = self.replica.status();
         let servers = match status.members.len() {
@@ -175,29 +130,6 @@ impl Server {
             Some(leader) => format!("{servers}, {} is the leader", leader.name),
             None => servers,
         }
-    }
-
-    pub(crate) async fn failure(&self) -> String {
-        self.replica.fatal().await.to_string()
-    }
-
-    /// Compares with the settings on the timeline, not with the running configuration, which may never have been
-    /// applied.
-    pub(crate) async fn apply_settings(&self, settings: Settings) -> Result<(), String> {
-        if *self.replica.state().settings == settings {
-            return Ok(());
-        }
-        match self.replica.propose_settings(settings).await {
-            Ok(_) => Ok(()),
-            Err(error) => Err(format!(
-                "cannot change the settings of the timeline: {}; reload again",
-                crate::error_chain(&error)
-            )),
-        }
-    }
-
-    pub(crate) async fn transfer_leadership(&self) {
-        self.replica.step_down().await;
     }
 
     pub(crate) async fn shutdown(&self) {

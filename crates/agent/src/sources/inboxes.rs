@@ -9,7 +9,7 @@ use tidings_tls::ServerTls;
 
 use crate::config::Config;
 use crate::credentials::certificates::inboxes_tls;
-use crate::error::StartError;
+use crate::error::{Port, StartError};
 use crate::http_server::HttpServer;
 use crate::process::reserved_port::ReservedPort;
 use crate::roles::Role;
@@ -121,7 +121,7 @@ impl Inboxes {
 
 impl OwnPort {
     fn bind(address: SocketAddr, config: &Config) -> Result<OwnPort, StartError> {
-        let unbound = |source| StartError::InboxListen { address, source };
+        let unbound = Port::Inboxes.error(address);
         let port = ReservedPort::bind(address, false).map_err(unbound)?;
         Ok(OwnPort {
             address: port.address(),

@@ -14,11 +14,22 @@ pub struct Section {
 }
 
 /// Settings that do not fit together.
+#[derive(Debug)]
 pub struct Conflict {
     /// The settings involved, the most likely cause first.
     pub settings: Vec<&'static str>,
     /// What is wrong and what to change.
     pub sentence: String,
+}
+
+impl Conflict {
+    /// A conflict of one setting. `problem` completes a sentence that begins with its name.
+    pub fn of(setting: &'static str, problem: &str) -> Conflict {
+        Conflict {
+            settings: vec![setting],
+            sentence: format!("{setting} {problem}"),
+        }
+    }
 }
 
 impl Section {

@@ -70,9 +70,6 @@ impl InboxesConfig {
         } else {
             return None;
         };
-        Some(Conflict {
-            settings: vec![name],
-            sentence: format!("{name} {problem}"),
-        })
+        Some(Conflict::of(name, problem))
     }
 }

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
 use serde_json::json;
 use serde_json::value::to_raw_value;
@@ -87,7 +87,7 @@ impl Backlog {
                 limit,
                 from,
             } => {
-                let payload = json!({ "Limit": limit, "From": timestamp(*from).to_string() });
+                let payload = json!({ "Limit": limit, "From": Timestamp::from(*from).to_string() });
                 ("FloodBegan", pattern, payload)
             }
             Notice::FloodEnded {
@@ -100,8 +100,8 @@ impl Backlog {
                 let payload = json!({
                     "Limit": limit,
                     "HeldBack": suppressed,
-                    "From": timestamp(*from).to_string(),
-                    "To": timestamp(*to).to_string(),
+                    "From": Timestamp::from(*from).to_string(),
+                    "To": Timestamp::from(*to).to_string(),
                 });
                 ("FloodEnded", pattern, payload)
             }
@@ -124,7 +124,7 @@ impl Backlog {
     }
 
     fn add(&mut self, mut event: NewEvent<'_>, at: SystemTime) -> Result<(), EventError> {
-        self.stamper.set_time(timestamp(at));
+        self.stamper.set_time(Timestamp::from(at));
         let mut text = [0; ULID_LEN];
         event.id = Some(self.stamper.next_id(&mut text).to_owned().into());
         self.open
@@ -169,13 +169,10 @@ impl Backlog {
     }
 }
 
-fn timestamp(at: SystemTime) -> Timestamp {
-    let since = at.duration_since(UNIX_EPOCH).unwrap_or_default();
-    Timestamp::from_unix_micros(i64::try_from(since.as_micros()).unwrap_or(i64::MAX))
-}
-
 #[cfg(test)]
 mod tests {
+    use std::time::UNIX_EPOCH;
+
     use super::*;
 
     fn event(number: usize) -> GlusterEvent {

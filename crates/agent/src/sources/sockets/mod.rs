@@ -16,7 +16,7 @@ use crate::config::{Config, DATA_DIR_DEFAULT, HTTP_ADDRESS_DEFAULT};
 use crate::error::StartError;
 use metrics::SocketMetrics;
 
-/// DESIGN: the socket of an agent with the default data directory. Clients use it by default.
+/// The socket of an agent with the default data directory. Clients use it by default.
 const PATH: &str = "/run/tidings/events.sock";
 /// Where clients look in `XDG_RUNTIME_DIR` if that does not exist: the socket of an agent that this user started.
 const USER_PATH: &str = "tidings/events.sock";
@@ -82,11 +82,7 @@ impl EventsSockets {
             paths => {
                 let sockets = paths.iter().map(|path| bind(Path::new(path)));
                 let sockets = sockets.collect::<Result<_, _>>();
-                sockets
-                    .map(EventsSockets)
-                    .map_err(|source| StartError::Socket {
-                        source: Box::new(source),
-                    })
+                Ok(EventsSockets(sockets.map_err(Box::new)?))
             }
         }
     }

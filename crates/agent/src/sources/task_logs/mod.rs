@@ -29,18 +29,16 @@ impl TaskLogs {
             return Ok(None);
         };
         let own_timeline = gap_events::agent_publisher(config, backend);
-        let collector = collector(path, own_timeline).map_err(|reason| StartError::Logs {
+        let failed = |reason| StartError::Logs {
             path: path.clone(),
             reason,
-        })?;
+        };
+        let collector = collector(path, own_timeline).map_err(failed)?;
         let (stop, stopped) = oneshot::channel::<()>();
         let thread = thread::Builder::new()
             .name("task-logs".to_owned())
             .spawn(move || collect(collector, stopped));
-        let thread = thread.map_err(|error| StartError::Logs {
-            path: path.clone(),
-            reason: error.to_string(),
-        })?;
+        let thread = thread.map_err(|error| failed(error.to_string()))?;
         Ok(Some(TaskLogs { stop, thread }))
     }
 
