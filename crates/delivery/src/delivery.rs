@@ -114,7 +114,7 @@ async fn run(
     stop: impl Future<Output = ()>,
 ) {
     let progress_writer = Arc::new(ProgressWriter::new(config.node_name));
-    let attempt_writer = Arc::new(AttemptWriter::new());
+    let attempt_writer = Arc::new(AttemptWriter::default());
     let lease = Arc::new(SendLease::default());
     let mut supervisor = Supervisor {
         own_id: replica.status().node_id,
@@ -499,21 +499,21 @@ impl Supervisor {
         if progress.disabled.is_some() {
             return;
         }
-        let filter = webhook.filter().map_err(|error| error.to_string());
-        let filter = filter.map(|filter| filter.with_current_rules(Arc::clone(&self.rules)));
-        let grants = running.owner.as_ref().and_then(|it| it.1.grants.as_ref());
-        let filter = filter.map(|filter| match grants {
-            Some(grants) => filter.limited_to(Arc::clone(grants) as _),
-            None => filter,
-        });
-        let parts = filter.and_then(|filter| Ok((filter, formats::encoder(webhook)?)));
+        let parts = webhook
+            .filter()
+            .and_then(|filter| Ok((filter, formats::encoder(webhook)?)));
         let (filter, encoder) = match parts {
             Ok(parts) => parts,
             Err(error) => {
+                let error = error.to_string();
                 warn!(webhook = webhook.name, error, "cannot start a webhook");
                 return;
             }
         };
+        let mut filter = filter.with_current_rules(Arc::clone(&self.rules));
+        if let Some(grants) = running.owner.as_ref().and_then(|it| it.1.grants.as_ref()) {
+            filter = filter.limited_to(Arc::clone(grants) as _);
+        }
         let addresses = addresses(webhook);
         let rate = f64::from(webhook.pace.rate) / f64::from(webhook.pace.lanes);
         let dispatcher = Dispatcher {

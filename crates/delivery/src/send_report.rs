@@ -80,6 +80,18 @@ impl From<SendOutcome> for SendReport {
 }
 
 impl SendOutcome {
+    /// Why the sink did not accept the event, as a sentence. `None` if it did.
+    pub(crate) fn error(&self) -> Option<&str> {
+        match self {
+            SendOutcome::Accepted => None,
+            SendOutcome::Gone { reason }
+            | SendOutcome::Rejected { reason }
+            | SendOutcome::Discarded { reason, .. }
+            | SendOutcome::Unprocessable { reason } => Some(reason),
+            SendOutcome::Failed { error, .. } => Some(error),
+        }
+    }
+
     /// A failure for which the sink asked for no particular delay.
     pub(crate) fn failed(error: impl Into<String>) -> SendOutcome {
         SendOutcome::Failed {

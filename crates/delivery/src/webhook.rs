@@ -1,4 +1,5 @@
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use http::{HeaderName, HeaderValue};
@@ -78,10 +79,10 @@ pub struct Webhook {
     #[serde(default, skip_serializing_if = "Pace::is_default")]
     pub pace: Pace,
     /// While true, nothing is sent.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub paused: bool,
     /// Whether its secrets were left out of the snapshot from which it was restored. It is paused then.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_secrets: bool,
     /// Replaced secrets, which sign requests in addition to `secret` for a while.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -222,16 +223,18 @@ pub enum WebhookError {
     Options(String),
 }
 
+impl WebhookError {
+    pub(crate) fn options(sentence: impl ToString) -> WebhookError {
+        WebhookError::Options(sentence.to_string())
+    }
+}
+
 pub(crate) fn every_namespace() -> String {
     "*".to_owned()
 }
 
 pub(crate) fn is_http(url: &str) -> bool {
     url.starts_with("http://") || url.starts_with("https://")
-}
-
-fn is_false(it: &bool) -> bool {
-    !it
 }
 
 fn is_give_up_tries_default(it: &u32) -> bool {
@@ -252,6 +255,24 @@ impl Webhook {
         let expression = expression.map_err(WebhookError::Filter)?;
         let filter = Filter::new(topics, namespaces, expression);
         Ok(filter.at_least(self.severity.unwrap_or_default()))
+    }
+
+    /// The value of an option that is one of several words. `None` if the option is not set.
+    pub(crate) fn choice<T: Copy>(
+        &self,
+        option: &str,
+        choices: &[(&str, T)],
+    ) -> Result<Option<T>, WebhookError> {
+        let Some(given) = self.options.get(option) else {
+            return Ok(None);
+        };
+        if let Some((_, value)) = choices.iter().find(|(word, _)| word == given) {
+            return Ok(Some(*value));
+        }
+        let mut words: Vec<&str> = choices.iter().map(|(word, _)| *word).collect();
+        let last = words.pop().unwrap_or_default();
+        let sentence = format!("the option {option} must be {} or {last}", words.join(", "));
+        Err(WebhookError::Options(sentence))
     }
 
     /// Why receivers cannot verify the signatures of requests, as the end of a sentence that begins with "the secret".
@@ -323,15 +344,8 @@ impl Webhook {
     }
 
     fn check_headers(&self) -> Result<(), WebhookError> {
-        let count = self.headers.len();
-        if count > HEADERS_MAX {
-            return Err(range_error(
-                "the number of headers",
-                count as u64,
-                0,
-                HEADERS_MAX as u64,
-            ));
-        }
+        let count = self.headers.len() as u64;
+        check_range("the number of headers", count, 0..=HEADERS_MAX as u64)?;
         for (name, value) in &self.headers {
             let reason = match HeaderName::from_bytes(name.as_bytes()) {
                 Err(_) => "a header name cannot have such characters",
@@ -370,13 +384,21 @@ fn is_name_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_')
 }
 
-pub(crate) fn range_error(what: &'static str, value: u64, min: u64, max: u64) -> WebhookError {
-    WebhookError::Range {
+pub(crate) fn check_range(
+    what: &'static str,
+    value: u64,
+    range: RangeInclusive<u64>,
+) -> Result<(), WebhookError> {
+    if range.contains(&value) {
+        return Ok(());
+    }
+    let (min, max) = range.into_inner();
+    Err(WebhookError::Range {
         what,
         value,
         min,
         max,
-    }
+    })
 }
 
 // === impl Pace ===
@@ -413,38 +435,18 @@ impl Pace {
     }
 
     fn check(&self) -> Result<(), WebhookError> {
-        for (what, value, min, max) in [
-            ("Batch", self.batch as u64, 1, BATCH_MAX as u64),
-            ("BatchWaitMs", self.batch_wait_ms, 0, BATCH_WAIT_MS_MAX),
-            ("Lanes", self.lanes.into(), 1, LANES_MAX.into()),
-            ("TimeoutS", self.timeout_s, 1, TIMEOUT_S_MAX),
-            (
-                "GiveUpAfterS",
-                self.give_up_after_s,
-                GIVE_UP_AFTER_S_MIN,
-                u32::MAX.into(),
-            ),
-            (
-                "GiveUpTries",
-                self.give_up_tries.into(),
-                0,
-                GIVE_UP_TRIES_MAX.into(),
-            ),
-        ] {
-            if !(min..=max).contains(&value) {
-                return Err(range_error(what, value, min, max));
-            }
+        check_range("Batch", self.batch as u64, 1..=BATCH_MAX as u64)?;
+        check_range("BatchWaitMs", self.batch_wait_ms, 0..=BATCH_WAIT_MS_MAX)?;
+        check_range("Lanes", self.lanes.into(), 1..=LANES_MAX.into())?;
+        check_range("TimeoutS", self.timeout_s, 1..=TIMEOUT_S_MAX)?;
+        let give_up_after = GIVE_UP_AFTER_S_MIN..=u32::MAX.into();
+        check_range("GiveUpAfterS", self.give_up_after_s, give_up_after)?;
+        let tries = 0..=GIVE_UP_TRIES_MAX.into();
+        check_range("GiveUpTries", self.give_up_tries.into(), tries)?;
+        for &status in &self.give_up_on {
+            check_range("a status in GiveUpOn", status.into(), 400..=599)?;
         }
-        let errors = 400..=599;
-        match self.give_up_on.iter().find(|it| !errors.contains(*it)) {
-            Some(status) => Err(range_error(
-                "a status in GiveUpOn",
-                (*status).into(),
-                400,
-                599,
-            )),
-            None => Ok(()),
-        }
+        Ok(())
     }
 }
 

@@ -1,5 +1,5 @@
 use crate::network::network_url::parse_network_url;
-use crate::webhook::Webhook;
+use crate::webhook::{Webhook, WebhookError};
 
 /// Name of the option.
 pub(super) const MARKUP: &str = "markup";
@@ -34,15 +34,14 @@ impl Markup {
     /// The markup that a webhook needs: Slack's for hosts of Slack.
     ///
     /// # Errors
-    /// The option is invalid. The error is a sentence.
-    pub fn of(webhook: &Webhook) -> Result<Markup, String> {
-        match webhook.options.get(MARKUP).map(String::as_str) {
-            Some("slack") => Ok(Markup::Slack),
-            Some("markdown") => Ok(Markup::Markdown),
-            Some(_) => Err("the option markup must be slack or markdown".to_owned()),
-            None if is_slack_url(&webhook.url) => Ok(Markup::Slack),
-            None => Ok(Markup::Markdown),
-        }
+    /// The option is invalid.
+    pub fn of(webhook: &Webhook) -> Result<Markup, WebhookError> {
+        let choices = [("slack", Markup::Slack), ("markdown", Markup::Markdown)];
+        Ok(match webhook.choice(MARKUP, &choices)? {
+            Some(markup) => markup,
+            None if is_slack_url(&webhook.url) => Markup::Slack,
+            None => Markup::Markdown,
+        })
     }
 
     /// Makes escaped text bold.

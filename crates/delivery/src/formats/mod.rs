@@ -20,7 +20,7 @@ use bytes::Bytes;
 use tidings_api_types::webhooks::Format;
 use tidings_event::{FrameView, Rules, Timestamp};
 
-use crate::webhook::Webhook;
+use crate::webhook::{Webhook, WebhookError};
 
 pub(crate) use encoder::{EncodeOutcome, EncodedEvent, Encoder};
 pub(crate) use markup::is_slack_url;
@@ -28,13 +28,15 @@ pub(crate) use markup::is_slack_url;
 /// Creates the encoder of a webhook.
 ///
 /// # Errors
-/// The options or other settings do not fit the format. The error is a sentence.
-pub(crate) fn encoder(webhook: &Webhook) -> Result<Box<dyn Encoder>, String> {
+/// The options or other settings do not fit the format.
+pub(crate) fn encoder(webhook: &Webhook) -> Result<Box<dyn Encoder>, WebhookError> {
     Ok(match webhook.format {
         Format::Event => Box::new(event::EventEncoder),
         Format::Gluster => Box::new(gluster::GlusterEncoder),
         Format::Frame if webhook.pace.lanes > 1 => {
-            return Err("a frame has events of several keys: leave Lanes at 1".to_owned());
+            return Err(WebhookError::options(
+                "a frame has events of several keys: leave Lanes at 1",
+            ));
         }
         Format::Frame => Box::new(frame::FrameEncoder),
         Format::CloudEvents => Box::new(cloudevent::CloudEventEncoder),

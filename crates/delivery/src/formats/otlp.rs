@@ -4,7 +4,7 @@ use tidings_event::{EventView, Rules, Severity};
 use tidings_otlp::{Attributes, CONTENT_TYPE, RecordTemplate, Resource};
 
 use super::encoder::{EncodeOutcome, Encoder};
-use crate::webhook::Webhook;
+use crate::webhook::{Webhook, WebhookError};
 
 pub(super) const OPTIONS: &[&str] = &["service-name"];
 
@@ -14,16 +14,15 @@ pub(super) struct OtlpEncoder {
 }
 
 impl OtlpEncoder {
-    pub(super) fn new(webhook: &Webhook) -> Result<OtlpEncoder, String> {
+    pub(super) fn new(webhook: &Webhook) -> Result<OtlpEncoder, WebhookError> {
         if webhook.url.starts_with("exec:") || webhook.url.starts_with("file:") {
             let sentence = "otlp is binary, but programs and files get lines: use another format";
-            return Err(sentence.to_owned());
+            return Err(WebhookError::options(sentence));
         }
         let service_name = match webhook.options.get("service-name") {
             Some(name) if name.is_empty() => {
-                return Err(
-                    "the option service-name is empty: give a name, or remove it".to_owned(),
-                );
+                let sentence = "the option service-name is empty: give a name, or remove it";
+                return Err(WebhookError::options(sentence));
             }
             Some(name) => name.clone(),
             None => "tidings".to_owned(),

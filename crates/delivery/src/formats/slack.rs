@@ -10,7 +10,7 @@ use tidings_gluster::GlusterEvent;
 
 use super::encoder::{EncodeOutcome, Encoder};
 use super::markup::{MARKUP, Markup};
-use crate::webhook::Webhook;
+use crate::webhook::{Webhook, WebhookError};
 
 const CHANNEL: &str = "channel";
 /// Names of the options.
@@ -36,8 +36,8 @@ pub(super) struct ChatEncoder {
 
 impl ChatEncoder {
     /// # Errors
-    /// The options are invalid. The error is a sentence.
-    pub fn new(webhook: &Webhook) -> Result<ChatEncoder, String> {
+    /// The options are invalid.
+    pub fn new(webhook: &Webhook) -> Result<ChatEncoder, WebhookError> {
         let markup = Markup::of(webhook)?;
         let channel = webhook.options.get(CHANNEL).cloned();
         let filter = webhook.filter.as_deref().unwrap_or_default();

@@ -9,7 +9,7 @@ use serde_json::value::RawValue;
 use tidings_event::{EventView, Limits, Rules, push_json_string, push_minified};
 
 use super::encoder::{EncodeOutcome, Encoder};
-use crate::webhook::Webhook;
+use crate::webhook::{Webhook, WebhookError};
 
 const TEMPLATE: &str = "template";
 const CONTENT_TYPE: &str = "content-type";
@@ -39,20 +39,22 @@ pub(super) struct TemplateEncoder {
 impl TemplateEncoder {
     /// # Errors
     /// The options are invalid. The error says what is wrong, and in which line.
-    pub fn new(webhook: &Webhook) -> Result<TemplateEncoder, String> {
-        let text = webhook.options.get(TEMPLATE);
-        let text =
-            text.ok_or("this format needs the option template, such as {{ Type }} of {{ Key }}")?;
+    pub fn new(webhook: &Webhook) -> Result<TemplateEncoder, WebhookError> {
+        let Some(text) = webhook.options.get(TEMPLATE) else {
+            let sentence = "this format needs the option template, such as {{ Type }} of {{ Key }}";
+            return Err(WebhookError::options(sentence));
+        };
         if text.len() > TEMPLATE_BYTES_MAX {
-            return Err(format!(
+            return Err(WebhookError::Options(format!(
                 "the template is too long: {} bytes, the limit is {TEMPLATE_BYTES_MAX}",
                 text.len()
-            ));
+            )));
         }
         let content_type = webhook.options.get(CONTENT_TYPE).cloned();
         let content_type = content_type.unwrap_or("application/json".to_owned());
         if HeaderValue::from_str(&content_type).is_err() {
-            return Err("the option content-type has characters that cannot be sent".to_owned());
+            let sentence = "the option content-type has characters that cannot be sent";
+            return Err(WebhookError::options(sentence));
         }
         let mut environment = Environment::new();
         environment.set_fuel(Some(FUEL));
@@ -67,11 +69,8 @@ impl TemplateEncoder {
                 .and_then(|it| text.lines().nth(it.saturating_sub(1)));
             let cause = line.and_then(tidings_text_file::special_character);
             let cause = cause.map(|it| format!("; the line contains {it}"));
-            format!(
-                "invalid template: {}{}",
-                described(&error),
-                cause.unwrap_or_default()
-            )
+            let (error, cause) = (described(&error), cause.unwrap_or_default());
+            WebhookError::Options(format!("invalid template: {error}{cause}"))
         })?;
         Ok(TemplateEncoder {
             environment,

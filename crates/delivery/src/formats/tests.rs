@@ -3,7 +3,6 @@ use tidings_event::{Limits, NewEvent, Stamp};
 
 use super::*;
 use crate::ApplyChange as _;
-use crate::webhook::WebhookError;
 
 pub(super) fn webhook(mut change: Value) -> Result<Webhook, WebhookError> {
     if change["Url"].is_null() {

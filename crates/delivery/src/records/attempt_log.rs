@@ -12,7 +12,7 @@ use tidings_event::Timestamp;
 use crate::event_position::EventPosition;
 use crate::lane::KeyShare;
 use crate::outgoing_event::OutgoingEvent;
-use crate::send_report::{SendOutcome, SendReport};
+use crate::send_report::SendReport;
 
 /// Limit of failed attempts in the log of a webhook.
 const FAILED_MAX: usize = 30;
@@ -61,7 +61,7 @@ pub struct Attempt {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_at: Option<Timestamp>,
     /// Whether an operator had the events sent again.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_resent: bool,
     /// The attempt contains only events of these keys.
     #[serde(default, skip_serializing_if = "KeyShare::has_all_keys")]
@@ -80,10 +80,6 @@ pub struct AttemptLog {
     failed: VecDeque<Attempt>,
     /// Oldest first.
     accepted: VecDeque<Attempt>,
-}
-
-fn is_false(it: &bool) -> bool {
-    !it
 }
 
 impl AttemptLog {
@@ -122,15 +118,10 @@ impl AttemptLog {
         newer.sort_by_key(|attempt| attempt.time);
         for attempt in newer {
             // A write is repeated when its result is unknown.
-            let is_same = |it: &&Attempt| {
+            let is_same = |it: &Attempt| {
                 (it.time, &it.server, it.first) == (attempt.time, &attempt.server, attempt.first)
             };
-            if self
-                .failed
-                .iter()
-                .chain(&self.accepted)
-                .any(|it| is_same(&it))
-            {
+            if self.failed.iter().chain(&self.accepted).any(is_same) {
                 continue;
             }
             self.last_id += 1;
@@ -174,14 +165,7 @@ impl Attempt {
     /// those after them.
     pub(crate) fn of_report(events: &[OutgoingEvent], report: &SendReport) -> Vec<Attempt> {
         let (accepted, others) = events.split_at(report.accepted.min(events.len()));
-        let error = match &report.outcome {
-            SendOutcome::Accepted => None,
-            SendOutcome::Gone { reason }
-            | SendOutcome::Rejected { reason }
-            | SendOutcome::Discarded { reason, .. }
-            | SendOutcome::Unprocessable { reason } => Some(reason),
-            SendOutcome::Failed { error, .. } => Some(error),
-        };
+        let error = report.outcome.error();
         // After accepted events, the error is about the next one, and the others were not sent.
         let failed = match accepted.is_empty() {
             true => others,

@@ -9,7 +9,7 @@ use tidings_event::Timestamp;
 use tidings_timeline::{CommandGroup, RecordError, StateView};
 
 use crate::registry::{to_json, unconditional};
-use crate::send_report::{SendOutcome, SendReport};
+use crate::send_report::SendReport;
 use crate::webhook::Webhook;
 
 /// Age at which a test expires, in seconds. No server starts it any more, and the leader removes its records.
@@ -87,14 +87,7 @@ pub(crate) fn commands_to_record_test(
     report: SendReport,
     ms: u64,
 ) -> Result<CommandGroup, RecordError> {
-    let error = match report.outcome {
-        SendOutcome::Accepted => None,
-        SendOutcome::Gone { reason }
-        | SendOutcome::Rejected { reason }
-        | SendOutcome::Discarded { reason, .. }
-        | SendOutcome::Unprocessable { reason } => Some(reason),
-        SendOutcome::Failed { error, .. } => Some(error),
-    };
+    let error = report.outcome.error().map(str::to_owned);
     let result = WebhookTestResult {
         node: node.to_owned(),
         ok: error.is_none(),

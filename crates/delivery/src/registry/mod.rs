@@ -7,6 +7,8 @@ pub(crate) mod owner;
 pub(crate) mod secret_removal;
 pub(crate) mod webhook_change;
 
+use std::cmp::max_by_key;
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use memchr::memmem::Finder;
@@ -15,7 +17,8 @@ use thiserror::Error;
 use tidings_access::{Creator, Owner};
 use tidings_api_types::deliveries::{BreakerState, DeliveryStatus};
 use tidings_api_types::webhooks::{
-    Format, Secret, StartPosition, WebhookChange, WebhookDetails, WebhookState, WebhookSummary,
+    Format, LastError, Secret, StartPosition, WebhookChange, WebhookDetails, WebhookState,
+    WebhookSummary,
 };
 use tidings_event::{Index, Timestamp};
 use tidings_timeline::{
@@ -206,7 +209,7 @@ impl RegisteredWebhook {
         }
     }
 
-    /// What an operator should mend, as a sentence.
+    /// What an operator should correct, as a sentence.
     pub fn warning(&self) -> Option<String> {
         let of_owner = pause_warning(&self.owner, &self.webhook.name);
         of_owner.or_else(|| self.webhook.warning())
@@ -407,15 +410,13 @@ pub fn commands_to_register(
         };
         push_lanes(&mut group, &webhook, lanes_before, progress)?;
     }
-    let selection = |it: &Webhook| {
-        (
-            it.topics.clone(),
-            it.namespace.clone(),
-            it.filter.clone(),
-            it.severity,
-        )
+    let selects_other_events = |old: &Webhook| {
+        old.topics != webhook.topics
+            || old.namespace != webhook.namespace
+            || old.filter != webhook.filter
+            || old.severity != webhook.severity
     };
-    if before.is_some_and(|before| selection(&before.webhook) != selection(&webhook)) {
+    if webhook_before.is_some_and(selects_other_events) {
         let mut dead = dead_letters(view, &name);
         if !dead.letters().is_empty() {
             dead.extend_to_whole_frames();
@@ -489,10 +490,7 @@ pub fn commands_to_remove(
     let before = find(view, name_or_url)?;
     let (name, lanes) = (before.webhook.name, before.webhook.pace.lanes);
     let mut group = CommandGroup::new();
-    group.change_record(
-        if_unchanged(view, &format!("{WEBHOOK_RECORDS}{name}")),
-        None,
-    )?;
+    group.change_record(if_unchanged(view, &webhook_record_name(&name)), None)?;
     for lane in DeliveryLane::live(&name, lanes) {
         group.change_record(unconditional(&lane.record_name()), None)?;
     }
@@ -756,6 +754,7 @@ fn combined_progress(lanes: &[RecordedProgress]) -> Progress {
     let Some(first) = all.next() else {
         return Progress::default();
     };
+    let time = |error: &Option<Arc<LastError>>| error.as_ref().map(|it| it.time);
     all.fold(first.clone(), |sum, one| Progress {
         index: sum.index.min(one.index),
         accepted: sum.accepted + one.accepted,
@@ -763,17 +762,8 @@ fn combined_progress(lanes: &[RecordedProgress]) -> Progress {
         missed: sum.missed + one.missed,
         failing: sum.failing.or_else(|| one.failing.clone()),
         disabled: sum.disabled.or_else(|| one.disabled.clone()),
-        last_error: match &one.last_error {
-            Some(error)
-                if sum
-                    .last_error
-                    .as_ref()
-                    .is_none_or(|it| it.time < error.time) =>
-            {
-                Some(error.clone())
-            }
-            _ => sum.last_error,
-        },
+        // Of errors at the same time, this keeps that of the earlier lane.
+        last_error: max_by_key(one.last_error.clone(), sum.last_error, time),
         ..sum
     })
 }

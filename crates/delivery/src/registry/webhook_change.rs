@@ -8,7 +8,7 @@ use tidings_event::Severity;
 use crate::network::network_url::{UrlLogin, stored_url};
 use crate::sinks;
 use crate::sinks::{UnusedSetting, unused_settings};
-use crate::webhook::{Pace, Tls, Webhook, WebhookError, every_namespace, is_http, range_error};
+use crate::webhook::{Pace, Tls, Webhook, WebhookError, check_range, every_namespace, is_http};
 
 /// Applies a [`WebhookChange`], which the API defines, to the stored settings.
 pub trait ApplyChange {
@@ -27,14 +27,7 @@ impl ApplyChange for WebhookChange {
     fn apply(self, name: &str, before: Option<&Webhook>) -> Result<Webhook, WebhookError> {
         let is_new_secret = matches!(self.secret, Some(Some(_)));
         let keep_s = self.keep_old_secret_s.unwrap_or(0);
-        if keep_s > KEEP_OLD_SECRET_S_MAX {
-            return Err(range_error(
-                "KeepOldSecretS",
-                keep_s,
-                0,
-                KEEP_OLD_SECRET_S_MAX,
-            ));
-        }
+        check_range("KeepOldSecretS", keep_s, 0..=KEEP_OLD_SECRET_S_MAX)?;
         let (url, login) = self.url.as_deref().map(stored_url).unzip();
         let login = login.flatten();
         let given = GivenSecrets::of(&self, login.as_ref());
@@ -89,7 +82,7 @@ impl ApplyChange for WebhookChange {
                 && given_fields.contains(&unused.field)
         };
         if let Some(unused) = unused_settings(&webhook).into_iter().find(is_new) {
-            return Err(WebhookError::Options(unused.to_string()));
+            return Err(WebhookError::options(unused));
         }
         if let Some(before) = before {
             given.check_receiver(before, &webhook)?;
@@ -205,7 +198,7 @@ fn set_authorization(
     let has_authorization = matches!(authorization, Some(Some(_)));
     if usize::from(has_token) + usize::from(has_authorization) + usize::from(login.is_some()) > 1 {
         let sentence = "use only one of BearerToken, Authorization, and a user name in the URL: all set the header Authorization";
-        return Err(WebhookError::Options(sentence.to_owned()));
+        return Err(WebhookError::options(sentence));
     }
     if has_token || has_authorization || login.is_some() {
         (webhook.bearer_token, webhook.authorization) = (None, None);

@@ -34,12 +34,12 @@ const WEBHOOK_RATE: Rate = Rate::per_second(2_048.0);
 const SERVER_RATE: Rate = Rate::per_second((128 << 10) as f64);
 
 /// Collects the attempts of this server, and records them.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct AttemptWriter {
     state: Mutex<State>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct State {
     /// Attempts that are not recorded yet, by webhook.
     webhooks: BTreeMap<String, UnrecordedAttempts>,
@@ -48,31 +48,18 @@ struct State {
     last_written: String,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct UnrecordedAttempts {
     log: AttemptLog,
     limiter: RateLimiter,
 }
 
 impl AttemptWriter {
-    pub fn new() -> AttemptWriter {
-        AttemptWriter {
-            state: Mutex::new(State {
-                webhooks: BTreeMap::new(),
-                limiter: RateLimiter::default(),
-                last_written: String::new(),
-            }),
-        }
-    }
-
     /// Adds attempts, which are recorded later.
     pub fn add(&self, webhook: &str, attempts: Vec<Attempt>) {
         let mut state = self.state.lock();
         if !state.webhooks.contains_key(webhook) {
-            let unrecorded = UnrecordedAttempts {
-                log: AttemptLog::default(),
-                limiter: RateLimiter::default(),
-            };
+            let unrecorded = UnrecordedAttempts::default();
             state.webhooks.insert(webhook.to_owned(), unrecorded);
         }
         let kept_max = (UNRECORDED_ATTEMPTS_MAX / state.webhooks.len()).max(1);

@@ -211,12 +211,7 @@ impl DeliveryTracker {
                 // The webhook responds, so it is not failing.
                 self.progress.failing = None;
                 self.consecutive_given_up = 0;
-                let error = shortened(&reason);
-                self.progress.last_error = Some(Arc::new(LastError {
-                    time: now,
-                    error: error.clone(),
-                }));
-                NextStep::GiveUp(error)
+                NextStep::GiveUp(self.record_error(&reason, now))
             }
             SendOutcome::Unprocessable { reason } => {
                 self.handle_unprocessable(event_time, &reason, now)
@@ -227,6 +222,19 @@ impl DeliveryTracker {
         }
     }
 
+    /// Stores the most recent error, and returns it as it is stored.
+    fn record_error(&mut self, error: &str, time: Timestamp) -> String {
+        let last = LastError {
+            time,
+            error: shortened(error),
+        };
+        self.progress
+            .last_error
+            .insert(Arc::new(last))
+            .error
+            .clone()
+    }
+
     fn handle_failure(
         &mut self,
         event_time: Timestamp,
@@ -234,14 +242,11 @@ impl DeliveryTracker {
         retry_after: Option<Duration>,
         now: Timestamp,
     ) -> NextStep {
-        let error = shortened(error);
+        let error = self.record_error(error, now);
         let attempts = self.attempt();
         self.progress.time = Some(event_time);
         let since = self.progress.failing.take().map_or(now, |it| it.since);
-        self.progress.last_error = Some(Arc::new(LastError {
-            time: now,
-            error: error.clone(),
-        }));
+
         self.progress.failing = Some(Failing {
             since,
             attempts,

@@ -50,7 +50,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const SOURCE: &str = "delivery";
 
 /// Collects the progress of all lanes of this server, and records it.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct ProgressWriter {
     server_name: String,
     lanes: Mutex<BTreeMap<DeliveryLane, Arc<LaneProgress>>>,
@@ -113,12 +113,7 @@ impl ProgressWriter {
     pub fn new(server_name: String) -> ProgressWriter {
         ProgressWriter {
             server_name,
-            lanes: Mutex::default(),
-            lane_count: AtomicUsize::new(0),
-            changed: Mutex::default(),
-            announced: Mutex::default(),
-            write_now: Notify::new(),
-            new_failure: Notify::new(),
+            ..ProgressWriter::default()
         }
     }
 

@@ -6,6 +6,8 @@
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
+use crate::sinks::sink::OpenError;
+
 /// Programs and directories that the configuration allows. Cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AllowedPaths {
@@ -27,26 +29,20 @@ impl AllowedPaths {
 
     /// # Errors
     /// The configuration does not allow this program.
-    pub(crate) fn check_program(&self, program: &Path) -> Result<(), String> {
+    pub(crate) fn check_program(&self, program: &Path) -> Result<(), OpenError> {
         match is_at_or_below(program, &self.programs) {
             true => Ok(()),
-            false => Err(format!(
-                "this server may not run {}: allow it with delivery.exec in its configuration",
-                program.display()
-            )),
+            false => Err(OpenError::ProgramNotAllowed(program.to_owned())),
         }
     }
 
     /// # Errors
     /// The configuration does not allow this file.
-    pub(crate) fn check_file(&self, file: &Path) -> Result<(), String> {
+    pub(crate) fn check_file(&self, file: &Path) -> Result<(), OpenError> {
         let is_directory = self.directories.iter().any(|it| it == file);
         match is_at_or_below(file, &self.directories) && !is_directory {
             true => Ok(()),
-            false => Err(format!(
-                "this server may not write {}: allow its directory with delivery.files in its configuration",
-                file.display()
-            )),
+            false => Err(OpenError::FileNotAllowed(file.to_owned())),
         }
     }
 }

@@ -38,8 +38,8 @@ use crate::sinks::allowed_paths::AllowedPaths;
 use crate::sinks::tls::SinkTls;
 use crate::webhook::{Tls, Webhook, WebhookError};
 
-use sink::SendFuture;
 pub(crate) use sink::Sink;
+use sink::{OpenError, SendFuture};
 pub(crate) use unused_settings::{UnusedSetting, unused_settings};
 
 /// The kind of a sink, which follows from the URL scheme.
@@ -123,17 +123,16 @@ pub(crate) fn check(webhook: &Webhook) -> Result<(), WebhookError> {
     if kind != SinkKind::Http && webhook.authorization.is_some() {
         let sentence =
             "Authorization is a header of HTTP: use Secret and the option user, or BearerToken";
-        return Err(WebhookError::Options(sentence.to_owned()));
+        return Err(WebhookError::options(sentence));
     }
     match kind {
         SinkKind::Http => http::check(webhook),
-        SinkKind::Exec => exec::check(webhook),
-        SinkKind::File => file::check(webhook),
+        SinkKind::Exec => exec::Target::of(webhook).map(drop),
+        SinkKind::File => file::Target::of(webhook).map(drop),
         SinkKind::Nats => nats::check(webhook),
         SinkKind::Kafka => kafka::check(webhook),
     }?;
-    let encoder = formats::encoder(webhook).map(drop);
-    encoder.map_err(WebhookError::Options)
+    formats::encoder(webhook).map(drop)
 }
 
 /// Why the configuration of this server forbids the delivery to a webhook. `None` if it is allowed, or if a host cannot
@@ -144,8 +143,8 @@ pub(crate) async fn rejection_reason(
     paths: &AllowedPaths,
 ) -> Option<String> {
     match SinkKind::of(&webhook.url).ok()? {
-        SinkKind::Exec => return exec::ExecSink::new(webhook, paths).err(),
-        SinkKind::File => return file::FileSink::new(webhook, paths).err(),
+        SinkKind::Exec => return Some(exec::ExecSink::new(webhook, paths).err()?.to_string()),
+        SinkKind::File => return Some(file::FileSink::new(webhook, paths).err()?.to_string()),
         SinkKind::Http => {
             let uri = http::request_uri(&webhook.url).ok()?;
             if networks.proxy_for(&uri).is_some() {
@@ -209,40 +208,39 @@ impl Sinks {
     /// Opens the sink of a webhook. If that is impossible, the returned sink fails to send, with the reason.
     pub(crate) fn open(&self, webhook: &Webhook) -> Box<dyn Sink> {
         let opened = self.try_open(webhook);
-        opened.unwrap_or_else(|error| Box::new(UnavailableSink(error)))
+        opened.unwrap_or_else(|error| Box::new(UnavailableSink(error.to_string())))
     }
 
-    fn try_open(&self, webhook: &Webhook) -> Result<Box<dyn Sink>, String> {
+    fn try_open(&self, webhook: &Webhook) -> Result<Box<dyn Sink>, OpenError> {
         let tls = match webhook.tls.is_default() {
             true => self.tls.clone(),
             false => SinkTls::new(&webhook.tls),
         };
-        Ok(match SinkKind::of(&webhook.url)? {
-            SinkKind::Http => {
-                let dialer = http::Dialer::new(&self.networks, tls, self.connection_limit.clone());
-                Box::new(http::HttpSink::new(dialer, webhook)?)
-            }
-            SinkKind::Exec => Box::new(exec::ExecSink::new(webhook, &self.paths)?),
-            SinkKind::File => Box::new(file::FileSink::new(webhook, &self.paths)?),
-            SinkKind::Nats => Box::new(nats::NatsSink::new(webhook, &self.networks, tls)?),
-            SinkKind::Kafka => Box::new(kafka::KafkaSink::new(webhook, &self.networks, tls)?),
-        })
+        Ok(
+            match SinkKind::of(&webhook.url).map_err(WebhookError::options)? {
+                SinkKind::Http => {
+                    let dialer =
+                        http::Dialer::new(&self.networks, tls, self.connection_limit.clone());
+                    Box::new(http::HttpSink::new(dialer, webhook)?)
+                }
+                SinkKind::Exec => Box::new(exec::ExecSink::new(webhook, &self.paths)?),
+                SinkKind::File => Box::new(file::FileSink::new(webhook, &self.paths)?),
+                SinkKind::Nats => Box::new(nats::NatsSink::new(webhook, &self.networks, tls)?),
+                SinkKind::Kafka => Box::new(kafka::KafkaSink::new(webhook, &self.networks, tls)?),
+            },
+        )
     }
 
     /// Sends one test event, without retries. Nothing is recorded.
     pub async fn test(&self, webhook: &Webhook) -> SendReport {
         let id = ulid::Ulid::generate().to_string();
-        let encoder = formats::encoder(webhook);
-        match encoder
-            .and_then(|encoder| encode_test(&*encoder, &id, Timestamp::from(SystemTime::now())))
-        {
-            Ok(encoded) => {
-                self.open(webhook)
-                    .send(&[OutgoingEvent::test(id, encoded)], 1)
-                    .await
-            }
-            Err(error) => SendReport::failed(error),
-        }
+        let now = Timestamp::from(SystemTime::now());
+        let encoder = formats::encoder(webhook).map_err(|error| error.to_string());
+        let event = match encoder.and_then(|encoder| encode_test(&*encoder, &id, now)) {
+            Ok(encoded) => OutgoingEvent::test(id, encoded),
+            Err(error) => return SendReport::failed(error),
+        };
+        self.open(webhook).send(&[event], 1).await
     }
 }
 

@@ -1,7 +1,12 @@
+use std::path::PathBuf;
 use std::pin::Pin;
+use std::time::Duration;
+
+use bytes::{BufMut as _, BytesMut};
 
 use crate::outgoing_event::OutgoingEvent;
 use crate::send_report::SendReport;
+use crate::webhook::WebhookError;
 
 /// Delivers events to one destination. Each lane has its own sink, which owns its connections, files and processes, and
 /// closes them when it is dropped.
@@ -23,3 +28,31 @@ pub(crate) trait Sink: Send + Sync {
 
 /// The future of [`Sink::send`].
 pub(crate) type SendFuture<'a> = Pin<Box<dyn Future<Output = SendReport> + Send + 'a>>;
+
+/// Why a sink cannot be opened.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum OpenError {
+    #[error(transparent)]
+    Invalid(#[from] WebhookError),
+    #[error("this server may not run {0}: allow it with delivery.exec in its configuration")]
+    ProgramNotAllowed(PathBuf),
+    #[error(
+        "this server may not write {0}: allow its directory with delivery.files in its configuration"
+    )]
+    FileNotAllowed(PathBuf),
+}
+
+/// The bodies of events, one per line.
+pub(super) fn lines(events: &[OutgoingEvent]) -> BytesMut {
+    let mut lines = BytesMut::new();
+    for event in events {
+        lines.extend_from_slice(&event.body);
+        lines.put_u8(b'\n');
+    }
+    lines
+}
+
+/// The error of a destination that did not respond in time.
+pub(super) fn timeout_error(limit: Duration) -> String {
+    format!("no response within {} s", limit.as_secs())
+}

@@ -10,7 +10,7 @@ use tidings_tls::{trust_authority, trust_nobody, trust_system, with_identity};
 use tokio_rustls::rustls::ClientConfig;
 use tracing::warn;
 
-use crate::webhook::Tls;
+use crate::webhook::{Tls, WebhookError};
 
 /// Age at which the system's CA certificates are read again for a new connection. They are many files, so not for each.
 const SYSTEM_CERTIFICATES_AGE_MAX: Duration = Duration::from_secs(10);
@@ -60,11 +60,11 @@ impl fmt::Debug for SinkTls {
 /// Checks the certificates of a webhook.
 ///
 /// # Errors
-/// A certificate is invalid. The error is a sentence without a period.
-pub(crate) fn check(tls: &Tls) -> Result<(), String> {
+/// A certificate is invalid.
+pub(crate) fn check(tls: &Tls) -> Result<(), WebhookError> {
     match tls.is_default() {
         true => Ok(()),
-        false => webhook_config(tls).map(drop),
+        false => webhook_config(tls).map(drop).map_err(WebhookError::Options),
     }
 }
 

@@ -9,18 +9,15 @@ mod target;
 
 use std::time::Duration;
 
-use bytes::{BufMut as _, BytesMut};
-
 use crate::outgoing_event::OutgoingEvent;
 use crate::send_report::SendReport;
 use crate::sinks::allowed_paths::AllowedPaths;
-use crate::sinks::sink::{SendFuture, Sink};
+use crate::sinks::sink::{OpenError, SendFuture, Sink, lines};
 use crate::webhook::Webhook;
 
 use process::Process;
-use target::Target;
 
-pub(crate) use target::{OPTIONS, check};
+pub(crate) use target::{OPTIONS, Target};
 
 /// Limit of events that are written before the acknowledgements are checked. If the command crashes, up to this many
 /// are repeated.
@@ -39,7 +36,7 @@ pub(crate) struct ExecSink {
 impl ExecSink {
     /// # Errors
     /// The webhook is invalid, or the configuration does not allow the program.
-    pub fn new(webhook: &Webhook, paths: &AllowedPaths) -> Result<ExecSink, String> {
+    pub fn new(webhook: &Webhook, paths: &AllowedPaths) -> Result<ExecSink, OpenError> {
         let target = Target::of(webhook)?;
         paths.check_program(&target.program)?;
         Ok(ExecSink {
@@ -56,11 +53,7 @@ impl ExecSink {
             Ok(process) => process,
             Err(error) => return SendReport::failed(error),
         };
-        let mut lines = BytesMut::new();
-        for event in events {
-            lines.extend_from_slice(&event.body);
-            lines.put_u8(b'\n');
-        }
+        let lines = lines(events);
         let mut accepted = 0;
         let fed = process.feed(&lines, events.len(), timeout, &mut accepted);
         let Err(error) = fed.await else {

@@ -10,42 +10,31 @@ pub(crate) const OPTIONS: &[&str] = &[ACKNOWLEDGE];
 
 /// `exec:/path/to/program argument …`. Arguments are separated by spaces; `%20` is a space within one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Target {
+pub(crate) struct Target {
     pub program: PathBuf,
     pub arguments: Vec<String>,
     /// Whether the command prints a line for each event that it has processed.
     pub acknowledges: bool,
 }
 
-/// Checks the URL and the options.
-///
-/// # Errors
-/// A setting is invalid.
-pub(crate) fn check(webhook: &Webhook) -> Result<(), WebhookError> {
-    Target::of(webhook).map(drop).map_err(WebhookError::Options)
-}
-
 impl Target {
-    pub fn of(webhook: &Webhook) -> Result<Target, String> {
+    pub fn of(webhook: &Webhook) -> Result<Target, WebhookError> {
         let text = webhook.url.strip_prefix("exec:").unwrap_or_default();
         let decoded = |word| percent_decode_str(word).decode_utf8().map(String::from);
         let words: Result<Vec<String>, _> = text.split_ascii_whitespace().map(decoded).collect();
-        let mut words = words.map_err(|_| "the URL is not UTF-8")?.into_iter();
+        let words = words.map_err(|_| WebhookError::options("the URL is not UTF-8"))?;
+        let mut words = words.into_iter();
         let program = words.next().map(PathBuf::from).unwrap_or_default();
         if !program.is_absolute() {
             let sentence =
                 "use the absolute path of the program, as in exec:/usr/local/bin/notify --quiet";
-            return Err(sentence.to_owned());
+            return Err(WebhookError::options(sentence));
         }
-        let acknowledges = match webhook.options.get(ACKNOWLEDGE).map(String::as_str) {
-            None | Some("read") => false,
-            Some("lines") => true,
-            Some(_) => return Err("the option acknowledge must be read or lines".to_owned()),
-        };
+        let acknowledges = webhook.choice(ACKNOWLEDGE, &[("read", false), ("lines", true)])?;
         Ok(Target {
             program,
             arguments: words.collect(),
-            acknowledges,
+            acknowledges: acknowledges.unwrap_or(false),
         })
     }
 }

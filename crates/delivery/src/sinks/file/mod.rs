@@ -11,7 +11,6 @@ use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use bytes::{BufMut as _, BytesMut};
 use rustix::fs::{FlockOperation, OFlags, flock};
 use tidings_event::Timestamp;
 use tokio::task::spawn_blocking;
@@ -19,12 +18,10 @@ use tokio::task::spawn_blocking;
 use crate::outgoing_event::OutgoingEvent;
 use crate::send_report::SendReport;
 use crate::sinks::allowed_paths::AllowedPaths;
-use crate::sinks::sink::{SendFuture, Sink};
+use crate::sinks::sink::{OpenError, SendFuture, Sink, lines};
 use crate::webhook::Webhook;
 
-use target::Target;
-
-pub(crate) use target::{OPTIONS, check};
+pub(crate) use target::{OPTIONS, Target};
 
 /// Limit of events in a batch.
 const WINDOW: usize = 1_000;
@@ -39,7 +36,7 @@ pub(crate) struct FileSink {
 impl FileSink {
     /// # Errors
     /// The webhook is invalid, or the configuration does not allow the file.
-    pub fn new(webhook: &Webhook, paths: &AllowedPaths) -> Result<FileSink, String> {
+    pub fn new(webhook: &Webhook, paths: &AllowedPaths) -> Result<FileSink, OpenError> {
         let target = Target::of(webhook)?;
         paths.check_file(&target.path)?;
         Ok(FileSink { target })
@@ -52,11 +49,7 @@ impl Sink for FileSink {
     }
 
     fn send<'a>(&'a mut self, events: &'a [OutgoingEvent], _attempt: u32) -> SendFuture<'a> {
-        let mut lines = BytesMut::new();
-        for event in events {
-            lines.extend_from_slice(&event.body);
-            lines.put_u8(b'\n');
-        }
+        let lines = lines(events);
         let target = self.target.clone();
         Box::pin(async move {
             let path = target.path.display().to_string();

@@ -27,8 +27,8 @@ use crate::formats;
 use crate::outgoing_event::OutgoingEvent;
 use crate::send_report::{SendOutcome, SendReport};
 use crate::sinks::http::signing::SigningKeys;
-use crate::sinks::sink::{SendFuture, Sink};
-use crate::webhook::Webhook;
+use crate::sinks::sink::{SendFuture, Sink, timeout_error};
+use crate::webhook::{Webhook, WebhookError};
 
 use connection::{Connection, RESPONSE_BYTES_MAX};
 use connection_limit::ConnectionSlot;
@@ -82,23 +82,24 @@ pub(crate) struct HttpSink {
 
 impl HttpSink {
     /// # Errors
-    /// The webhook is invalid. The error is a sentence without a period.
-    pub fn new(dialer: Dialer, webhook: &Webhook) -> Result<HttpSink, String> {
-        let uri = target::uri_of(webhook)?;
+    /// The webhook is invalid.
+    pub fn new(dialer: Dialer, webhook: &Webhook) -> Result<HttpSink, WebhookError> {
+        let uri = target::uri_of(webhook).map_err(WebhookError::options)?;
         let encoder = formats::encoder(webhook)?;
         let batch = webhook.pace.batch;
         let content_type = encoder.content_type(batch > 1);
-        let content_type = content_type.ok_or("its format does not support batches")?;
+        let content_type = content_type
+            .ok_or_else(|| WebhookError::options("its format does not support batches"))?;
         let mut headers = HeaderMap::new();
         let agent = concat!("tidings/", env!("CARGO_PKG_VERSION"));
         headers.insert(USER_AGENT, HeaderValue::from_static(agent));
         let content_type = HeaderValue::from_str(content_type);
-        let content_type =
-            content_type.map_err(|_| "its content type has characters that cannot be sent")?;
+        let content_type = content_type.map_err(|_| {
+            WebhookError::options("its content type has characters that cannot be sent")
+        })?;
         headers.insert(CONTENT_TYPE, content_type);
         for (name, value) in &webhook.headers {
-            let name =
-                HeaderName::from_bytes(name.as_bytes()).map_err(|error| error.to_string())?;
+            let name = HeaderName::from_bytes(name.as_bytes()).map_err(WebhookError::options)?;
             headers.insert(name, secret_value(value.reveal())?);
         }
         if let Some(token) = &webhook.bearer_token {
@@ -141,7 +142,7 @@ impl HttpSink {
         let exchange = self.exchange(request.map(Full::new), events.len());
         let report = match timeout(limit, exchange).await {
             Ok(report) => report,
-            Err(_) => SendReport::failed(format!("no response within {} s", limit.as_secs())),
+            Err(_) => SendReport::failed(timeout_error(limit)),
         };
         if self.dialer.limit.is_nearly_reached() {
             self.connection = None;
@@ -230,9 +231,13 @@ impl HttpSink {
         }
     }
 
-    fn request(&self, events: &[OutgoingEvent], attempt: u32) -> Result<Request<Bytes>, String> {
+    fn request(
+        &self,
+        events: &[OutgoingEvent],
+        attempt: u32,
+    ) -> Result<Request<Bytes>, WebhookError> {
         let (first, body) = match events {
-            [] => return Err("there are no events".to_owned()),
+            [] => return Err(WebhookError::options("there are no events")),
             [event] if self.batch <= 1 => (event, event.body.clone()),
             [first, ..] if self.is_otlp => (first, concatenation(events)),
             [first, ..] => (first, json_array(events)),
@@ -248,7 +253,7 @@ impl HttpSink {
             headers.remove(CONTENT_TYPE);
             headers.insert(CONTENT_LENGTH, HeaderValue::from_static("0"));
         }
-        let text = |text: &str| HeaderValue::from_str(text).map_err(|error| error.to_string());
+        let text = |text: &str| HeaderValue::from_str(text).map_err(WebhookError::options);
         headers.insert(ID, text(&id)?);
         headers.insert(INDEX, first.position.index.get().into());
         headers.insert(ATTEMPT, attempt.into());
@@ -324,14 +329,14 @@ fn json_array(events: &[OutgoingEvent]) -> Bytes {
 }
 
 /// A header value that is hidden in logs.
-fn secret_value(text: &str) -> Result<HeaderValue, String> {
+fn secret_value(text: &str) -> Result<HeaderValue, WebhookError> {
     let mut value = HeaderValue::from_str(text)
-        .map_err(|_| "a header has a value that cannot be sent".to_owned())?;
+        .map_err(|_| WebhookError::options("a header has a value that cannot be sent"))?;
     value.set_sensitive(true);
     Ok(value)
 }
 
-fn bearer(token: &str) -> Result<HeaderValue, String> {
+fn bearer(token: &str) -> Result<HeaderValue, WebhookError> {
     secret_value(&format!("Bearer {token}"))
 }
 

@@ -13,13 +13,12 @@ use crate::webhook::{Webhook, WebhookError};
 pub(crate) fn check(webhook: &Webhook) -> Result<(), WebhookError> {
     let uri = request_uri(&webhook.url);
     uri.map_err(|reason| WebhookError::Url { reason })?;
-    let encoder = formats::encoder(webhook);
-    let encoder = encoder.map_err(WebhookError::Options)?;
+    let encoder = formats::encoder(webhook)?;
     if webhook.pace.batch > 1 && encoder.content_type(true).is_none() {
         let sentence = "this format does not support batches: leave Batch at 1";
-        return Err(WebhookError::Options(sentence.to_owned()));
+        return Err(WebhookError::options(sentence));
     }
-    tls::check(&webhook.tls).map_err(WebhookError::Options)
+    tls::check(&webhook.tls)
 }
 
 /// The URL of a webhook's requests. For OTLP, a URL without a path gets the default one.

@@ -20,6 +20,7 @@ use tokio_rustls::rustls::pki_types::ServerName;
 
 use super::target::Target;
 use crate::network::allowed_networks::AllowedNetworks;
+use crate::sinks::sink::timeout_error;
 use crate::sinks::tls::SinkTls;
 
 /// The ID by which brokers can assign a quota.
@@ -146,8 +147,4 @@ async fn open(
         login.map_err(|error| format!("the login failed: {error}"))?;
     }
     Ok(messenger)
-}
-
-fn timeout_error(limit: Duration) -> String {
-    format!("no response within {} s", limit.as_secs())
 }

@@ -20,7 +20,7 @@ use crate::outgoing_event::OutgoingEvent;
 use crate::send_report::{SendOutcome, SendReport};
 use crate::sinks::sink::{SendFuture, Sink};
 use crate::sinks::tls::SinkTls;
-use crate::webhook::Webhook;
+use crate::webhook::{Webhook, WebhookError};
 
 use broker::BrokerSettings;
 use partition::Partitioner;
@@ -61,7 +61,7 @@ impl KafkaSink {
         webhook: &Webhook,
         networks: &AllowedNetworks,
         tls: SinkTls,
-    ) -> Result<KafkaSink, String> {
+    ) -> Result<KafkaSink, WebhookError> {
         let encoder = formats::encoder(webhook)?;
         let target = Target::of(webhook)?;
         Ok(KafkaSink {

@@ -12,6 +12,11 @@ const PARTITIONER: &str = "partitioner";
 /// Names of the options.
 pub(crate) const OPTIONS: &[&str] = &[PARTITIONER, SASL, USER];
 
+const PARTITIONERS: [(&str, Partitioner); 2] = [
+    ("murmur2", Partitioner::Murmur2),
+    ("crc32", Partitioner::Crc32),
+];
+
 /// Default port of Kafka.
 const PORT: u16 = 9_092;
 /// Longest name of a topic, in characters. kafka: Topic.java MAX_NAME_LENGTH
@@ -35,9 +40,8 @@ pub(super) struct Target {
 /// # Errors
 /// A setting is invalid.
 pub(crate) fn check(webhook: &Webhook) -> Result<(), WebhookError> {
-    Target::of(webhook)
-        .and_then(|_| tls::check(&webhook.tls))
-        .map_err(WebhookError::Options)
+    Target::of(webhook)?;
+    tls::check(&webhook.tls)
 }
 
 /// The brokers in the URL, as `host:port`.
@@ -46,30 +50,29 @@ pub(crate) fn brokers(webhook: &Webhook) -> Vec<String> {
 }
 
 impl Target {
-    pub fn of(webhook: &Webhook) -> Result<Target, String> {
-        let (scheme, rest) = webhook.url.split_once("://").ok_or(EXAMPLE)?;
-        let (brokers, topic) = rest.split_once('/').ok_or(EXAMPLE)?;
+    pub fn of(webhook: &Webhook) -> Result<Target, WebhookError> {
+        let lacks_topic = || WebhookError::options(EXAMPLE);
+        let (scheme, rest) = webhook.url.split_once("://").ok_or_else(lacks_topic)?;
+        let (brokers, topic) = rest.split_once('/').ok_or_else(lacks_topic)?;
         let is_name_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
         if !(1..=TOPIC_CHARS_MAX).contains(&topic.len()) || !topic.chars().all(is_name_char) {
-            return Err(EXAMPLE.to_owned());
+            return Err(lacks_topic());
         }
         let brokers: Result<Vec<String>, &str> = brokers.split(',').map(broker).collect();
         let is_tls = scheme == "kafka+tls";
         if !is_tls && !webhook.tls.is_default() {
-            return Err("certificates need a URL with kafka+tls://".to_owned());
+            return Err(WebhookError::options(
+                "certificates need a URL with kafka+tls://",
+            ));
         }
         Ok(Target {
-            brokers: brokers?,
+            brokers: brokers.map_err(WebhookError::options)?,
             topic: topic.to_owned(),
             is_tls,
             sasl: sasl_config(webhook)?,
-            partitioner: match webhook.options.get(PARTITIONER).map(String::as_str) {
-                None | Some("murmur2") => Partitioner::Murmur2,
-                Some("crc32") => Partitioner::Crc32,
-                Some(_) => {
-                    return Err("the option partitioner must be murmur2 or crc32".to_owned());
-                }
-            },
+            partitioner: webhook
+                .choice(PARTITIONER, &PARTITIONERS)?
+                .unwrap_or_default(),
         })
     }
 }
@@ -81,20 +84,22 @@ fn broker(text: &str) -> Result<String, &'static str> {
     Ok(format!("{host}:{}", url.port().unwrap_or(PORT)))
 }
 
-fn sasl_config(webhook: &Webhook) -> Result<Option<SaslConfig>, String> {
+fn sasl_config(webhook: &Webhook) -> Result<Option<SaslConfig>, WebhookError> {
     let secret = webhook.secret.as_ref().map(Secret::reveal);
     let credentials = match (webhook.options.get(USER), secret) {
         (None, None) => return Ok(None),
         (Some(user), Some(password)) => Credentials::new(user.clone(), password.to_owned()),
         _ => {
             let sentence = "set both the option user and the secret, which is the user's password";
-            return Err(sentence.to_owned());
+            return Err(WebhookError::options(sentence));
         }
     };
     match webhook.options.get(SASL).map(String::as_str) {
         None | Some("scram-sha-512") => Ok(Some(SaslConfig::ScramSha512(credentials))),
         Some("scram-sha-256") => Ok(Some(SaslConfig::ScramSha256(credentials))),
         Some("plain") => Ok(Some(SaslConfig::Plain(credentials))),
-        Some(_) => Err("the option sasl must be scram-sha-512, scram-sha-256 or plain".to_owned()),
+        Some(_) => Err(WebhookError::options(
+            "the option sasl must be scram-sha-512, scram-sha-256 or plain",
+        )),
     }
 }

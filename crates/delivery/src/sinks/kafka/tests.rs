@@ -3,9 +3,9 @@ use serde_json::{Value, json};
 use super::*;
 use crate::ApplyChange as _;
 
-fn target(change: Value) -> Result<Target, String> {
+fn target(change: Value) -> Result<Target, WebhookError> {
     let change: crate::WebhookChange = serde_json::from_value(change).unwrap();
-    let webhook = change.apply("w", None).map_err(|error| error.to_string())?;
+    let webhook = change.apply("w", None)?;
     Target::of(&webhook)
 }
 

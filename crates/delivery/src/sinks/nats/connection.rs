@@ -7,6 +7,7 @@ use tokio::time::timeout;
 
 use super::target::Target;
 use crate::network::allowed_networks::AllowedNetworks;
+use crate::sinks::sink::timeout_error;
 use crate::sinks::tls::SinkTls;
 
 /// Parts of the server's errors about a subscription. The connection stays open after both.
@@ -75,7 +76,7 @@ impl Connection {
         };
         // Before the first event: without its acknowledgement, a stream would store it again and again.
         let probed = timeout(ack_timeout, connection.flush()).await;
-        probed.map_err(|_| format!("no response within {} s", ack_timeout.as_secs()))??;
+        probed.map_err(|_| timeout_error(ack_timeout))??;
         if target.is_stored && connection.state.borrow().is_inbox_denied {
             return Err(format!(
                 "{SUBSCRIPTION_DENIED}: the user has no permission to subscribe to {}.>, where acknowledgements arrive; \

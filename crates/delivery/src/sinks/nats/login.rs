@@ -30,7 +30,7 @@ impl Login {
 
     /// # Errors
     /// The credentials are invalid. The error is a sentence.
-    pub fn connect_options(&self) -> Result<ConnectOptions, String> {
+    pub fn connect_options(&self) -> Result<ConnectOptions, &'static str> {
         let mut options = ConnectOptions::new();
         if let Some(token) = &self.token {
             options = options.token(token.reveal().to_owned());
@@ -46,7 +46,6 @@ impl Login {
         parsed.map_err(|_| {
             "the credentials are not those of a NATS user: give a .creds file with a JWT and a seed, as from nsc \
              generate creds"
-                .to_owned()
         })
     }
 }

@@ -27,9 +27,9 @@ use crate::network::allowed_networks::AllowedNetworks;
 use crate::outgoing_event::OutgoingEvent;
 use crate::send_report::{SendOutcome, SendReport};
 use crate::sinks::http::escaped_id;
-use crate::sinks::sink::{SendFuture, Sink};
+use crate::sinks::sink::{SendFuture, Sink, timeout_error};
 use crate::sinks::tls::SinkTls;
-use crate::webhook::Webhook;
+use crate::webhook::{Webhook, WebhookError};
 
 use connection::Connection;
 use target::Target;
@@ -61,7 +61,7 @@ impl NatsSink {
         webhook: &Webhook,
         networks: &AllowedNetworks,
         tls: SinkTls,
-    ) -> Result<NatsSink, String> {
+    ) -> Result<NatsSink, WebhookError> {
         let encoder = formats::encoder(webhook)?;
         Ok(NatsSink {
             webhook: webhook.name.clone(),
@@ -172,10 +172,7 @@ impl NatsSink {
                 }
             }
             Ok(Err(error)) => Err(SendOutcome::failed(error)),
-            Err(_) => Err(SendOutcome::failed(format!(
-                "no response within {} s",
-                self.ack_timeout.as_secs()
-            ))),
+            Err(_) => Err(SendOutcome::failed(timeout_error(self.ack_timeout))),
         }
     }
 

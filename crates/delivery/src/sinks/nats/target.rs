@@ -34,49 +34,42 @@ pub(super) struct Target {
 /// # Errors
 /// A setting is invalid.
 pub(crate) fn check(webhook: &Webhook) -> Result<(), WebhookError> {
-    Target::of(webhook)
-        .and_then(|target| target.login.connect_options())
-        .and_then(|_| tls::check(&webhook.tls))
-        .map_err(WebhookError::Options)
+    let login = Target::of(webhook)?.login;
+    login.connect_options().map_err(WebhookError::options)?;
+    tls::check(&webhook.tls)
 }
 
 impl Target {
-    pub fn of(webhook: &Webhook) -> Result<Target, String> {
-        let url = parse_network_url(&webhook.url)?;
-        let subject = percent_decode_str(url.path().trim_matches('/'));
-        let subject = subject.decode_utf8().map_err(|_| "the URL is not UTF-8")?;
+    pub fn of(webhook: &Webhook) -> Result<Target, WebhookError> {
+        let url = parse_network_url(&webhook.url).map_err(WebhookError::options)?;
+        let subject = percent_decode_str(url.path().trim_matches('/')).decode_utf8();
+        let subject = subject.map_err(|_| WebhookError::options("the URL is not UTF-8"))?;
         let is_subject = |text: &str| {
             let is_plain = |c: char| !c.is_whitespace() && !matches!(c, '*' | '>' | '/' | '%');
             text.split('.').all(|token| !token.is_empty()) && text.chars().all(is_plain)
         };
         if !is_subject(&subject) {
             let sentence = "add the subject after the host, as in nats://host:4222/events.{topic}";
-            return Err(sentence.to_owned());
+            return Err(WebhookError::options(sentence));
         }
         let inbox_prefix = webhook.options.get(INBOX_PREFIX);
         let inbox_prefix = inbox_prefix.map_or(INBOX_PREFIX_DEFAULT, String::as_str);
         if !is_subject(inbox_prefix) {
             let sentence = "the option inbox-prefix must be a subject without wildcards, such as _INBOX_tidings";
-            return Err(sentence.to_owned());
+            return Err(WebhookError::options(sentence));
         }
+        let acknowledgements = [("stored", true), ("received", false)];
+        let host = url.host_str().unwrap_or_default();
         Ok(Target {
-            host: url
-                .host_str()
-                .unwrap_or_default()
-                .trim_matches(['[', ']'])
-                .to_owned(),
+            host: host.trim_matches(['[', ']']).to_owned(),
             port: url.port().unwrap_or(PORT),
             subject: subject.into_owned(),
             is_tls: url.scheme() == "tls",
-            login: Login::of(webhook)?,
+            login: Login::of(webhook).map_err(WebhookError::options)?,
             inbox_prefix: inbox_prefix.to_owned(),
-            is_stored: match webhook.options.get(ACKNOWLEDGE).map(String::as_str) {
-                None | Some("stored") => true,
-                Some("received") => false,
-                Some(_) => {
-                    return Err("the option acknowledge must be stored or received".to_owned());
-                }
-            },
+            is_stored: webhook
+                .choice(ACKNOWLEDGE, &acknowledgements)?
+                .unwrap_or(true),
         })
     }
 
