@@ -38,7 +38,7 @@ mod webhook;
 pub use delivery::{Delivery, DeliveryConfig};
 pub use event_position::EventPosition;
 pub use network::allowed_networks::AllowedNetworks;
-pub use network::outgoing_proxy::OutgoingProxy;
+pub use network::outgoing_proxy::{InvalidProxyVariable, OutgoingProxy};
 pub use records::attempt_log::{Attempt, AttemptLog};
 pub use records::dead_letters::{DeadLetter, DeadLetters};
 pub use records::progress::{Progress, RecordedProgress};

@@ -148,9 +148,9 @@ impl Layers {
         let variable = |name: &str| self.proxy_variables.get(name).cloned();
         match loading.config.delivery.read_proxy_variables(variable) {
             Ok(warning) => loading.warnings.extend(warning),
-            Err(sentence) => {
-                let origin = loading.origins.get("delivery.proxy");
-                let problem = origin.cloned().unwrap_or(Origin::Default).problem(sentence);
+            Err(error) => {
+                let origin = loading.origins.get("delivery.proxy").cloned();
+                let problem = origin.unwrap_or(Origin::Default).problem(error.to_string());
                 loading.problems.push(problem);
             }
         }

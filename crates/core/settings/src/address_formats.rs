@@ -3,7 +3,7 @@
 use std::net::{Ipv6Addr, SocketAddr};
 
 use crate::raw_value::{RawValue, quoted};
-use crate::value_format::{ValueFormat, array, invalid_entry, mismatch};
+use crate::value_format::{InvalidValue, ValueFormat, array, invalid_entry, mismatch};
 
 /// An IP address with a port.
 pub struct Address;
@@ -26,7 +26,7 @@ const HOST_PORTS_MAX: usize = 64;
 const HOST_BYTES_MAX: usize = 253;
 
 impl ValueFormat<SocketAddr> for Address {
-    fn parse(&self, raw: &RawValue) -> Result<SocketAddr, String> {
+    fn parse(&self, raw: &RawValue) -> Result<SocketAddr, InvalidValue> {
         let expected = "an IP address and a port, such as \"127.0.0.1:7480\" or \"[::1]:7480\"";
         let text = raw.text().ok_or_else(|| mismatch(raw, expected))?;
         // The only host name that needs no resolver.
@@ -47,7 +47,7 @@ impl ValueFormat<SocketAddr> for Address {
 }
 
 impl ValueFormat<String> for HostPort {
-    fn parse(&self, raw: &RawValue) -> Result<String, String> {
+    fn parse(&self, raw: &RawValue) -> Result<String, InvalidValue> {
         let text = raw.text().filter(|text| is_host_port(text));
         text.map(str::to_owned).ok_or_else(|| {
             let expected =
@@ -66,7 +66,7 @@ impl ValueFormat<String> for HostPort {
 }
 
 impl ValueFormat<Vec<String>> for HostPorts {
-    fn parse(&self, raw: &RawValue) -> Result<Vec<String>, String> {
+    fn parse(&self, raw: &RawValue) -> Result<Vec<String>, InvalidValue> {
         let expected =
             "hosts with their ports, such as [\"server-1.example:7481\", \"192.0.2.2:7481\"]";
         parse_addresses(raw, expected, is_host_port)
@@ -82,7 +82,7 @@ impl ValueFormat<Vec<String>> for HostPorts {
 }
 
 impl ValueFormat<Vec<String>> for HttpServers {
-    fn parse(&self, raw: &RawValue) -> Result<Vec<String>, String> {
+    fn parse(&self, raw: &RawValue) -> Result<Vec<String>, InvalidValue> {
         let expected = "hosts with their ports, such as [\"https://server-1.example:7480\", \
                         \"192.0.2.2:7480\"]";
         parse_addresses(raw, expected, |text| {
@@ -104,7 +104,7 @@ impl ValueFormat<Vec<String>> for HttpServers {
 }
 
 impl ValueFormat<Vec<String>> for HostNames {
-    fn parse(&self, raw: &RawValue) -> Result<Vec<String>, String> {
+    fn parse(&self, raw: &RawValue) -> Result<Vec<String>, InvalidValue> {
         let expected = "host names separated by spaces, such as \"tidings tidings.example\"";
         let text = raw.text().ok_or_else(|| mismatch(raw, expected))?;
         let names = words(text).map(|name| match name.bytes().all(is_name_byte) {
@@ -127,17 +127,17 @@ fn parse_addresses(
     raw: &RawValue,
     expected: &str,
     is_valid: impl Fn(&str) -> bool,
-) -> Result<Vec<String>, String> {
+) -> Result<Vec<String>, InvalidValue> {
     let texts: Vec<&str> = match raw {
         RawValue::Texts(texts) => texts.iter().map(String::as_str).collect(),
         RawValue::Text(text) | RawValue::Untyped(text) => words(text).collect(),
         _ => return Err(mismatch(raw, expected)),
     };
     if texts.len() > HOST_PORTS_MAX {
-        return Err(format!(
+        return Err(InvalidValue::Other(format!(
             "has {} entries; it must have at most {HOST_PORTS_MAX}, and one is enough if it knows the others",
             texts.len()
-        ));
+        )));
     }
     match texts.iter().find(|text| !is_valid(text)) {
         Some(text) => Err(invalid_entry(text, expected)),

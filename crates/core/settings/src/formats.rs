@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::raw_value::{RawValue, quoted};
 use crate::units::{format_duration, format_size, parse_duration, parse_size};
-use crate::value_format::{ValueFormat, array, invalid_entry, mismatch};
+use crate::value_format::{InvalidValue, ValueFormat, array, invalid_entry, mismatch};
 
 /// `true` or `false`.
 pub struct Switch;
@@ -63,7 +63,7 @@ pub const fn OrAuto<F>(format: F) -> OrWord<F> {
 }
 
 impl ValueFormat<bool> for Switch {
-    fn parse(&self, raw: &RawValue) -> Result<bool, String> {
+    fn parse(&self, raw: &RawValue) -> Result<bool, InvalidValue> {
         let expected = match raw {
             RawValue::Boolean(switch) => return Ok(*switch),
             RawValue::Untyped(text) if text == "true" => return Ok(true),
@@ -89,7 +89,7 @@ where
     N: TryFrom<u64> + Copy,
     u64: TryFrom<N>,
 {
-    fn parse(&self, raw: &RawValue) -> Result<N, String> {
+    fn parse(&self, raw: &RawValue) -> Result<N, InvalidValue> {
         let count = match raw {
             RawValue::Number(number) | RawValue::Untyped(number) => number
                 .parse()
@@ -115,13 +115,13 @@ where
     N: TryFrom<u64> + Copy,
     u64: TryFrom<N>,
 {
-    fn parse(&self, raw: &RawValue) -> Result<N, String> {
+    fn parse(&self, raw: &RawValue) -> Result<N, InvalidValue> {
         let bytes = match raw {
             RawValue::Number(number) => number
                 .parse()
                 .map_err(|_| mismatch(raw, "a number of bytes, 0 or more"))?,
             RawValue::Text(text) | RawValue::Untyped(text) => {
-                parse_size(text).map_err(|problem| format!("is invalid: {problem}"))?
+                parse_size(text).map_err(InvalidValue::Unit)?
             }
             _ => return Err(mismatch(raw, "a size, such as \"64MiB\"")),
         };
@@ -144,16 +144,16 @@ where
 }
 
 impl ValueFormat<Duration> for TimeSpan {
-    fn parse(&self, raw: &RawValue) -> Result<Duration, String> {
+    fn parse(&self, raw: &RawValue) -> Result<Duration, InvalidValue> {
         let duration = match raw {
             // The unit could be seconds or milliseconds.
             RawValue::Number(number) => {
-                return Err(format!(
+                return Err(InvalidValue::Other(format!(
                     "is {number}, which has no unit: write \"{number}s\" for seconds or \"{number}ms\" for milliseconds"
-                ));
+                )));
             }
             RawValue::Text(text) | RawValue::Untyped(text) => {
-                parse_duration(text).map_err(|problem| format!("is invalid: {problem}"))?
+                parse_duration(text).map_err(InvalidValue::Unit)?
             }
             _ => return Err(mismatch(raw, "a duration, such as \"30s\"")),
         };
@@ -172,7 +172,7 @@ impl ValueFormat<Duration> for TimeSpan {
 }
 
 impl ValueFormat<PathBuf> for File {
-    fn parse(&self, raw: &RawValue) -> Result<PathBuf, String> {
+    fn parse(&self, raw: &RawValue) -> Result<PathBuf, InvalidValue> {
         parse_path(raw, "a file, such as \"/etc/tidings/token\"")
     }
 
@@ -186,10 +186,10 @@ impl ValueFormat<PathBuf> for File {
 }
 
 impl ValueFormat<String> for Text {
-    fn parse(&self, raw: &RawValue) -> Result<String, String> {
+    fn parse(&self, raw: &RawValue) -> Result<String, InvalidValue> {
         match raw.text() {
             Some(text) if !text.is_empty() => Ok(text.to_owned()),
-            _ => Err("must be a string that is not empty".to_owned()),
+            _ => Err(InvalidValue::other("must be a string that is not empty")),
         }
     }
 
@@ -203,7 +203,7 @@ impl ValueFormat<String> for Text {
 }
 
 impl ValueFormat<String> for Secret {
-    fn parse(&self, raw: &RawValue) -> Result<String, String> {
+    fn parse(&self, raw: &RawValue) -> Result<String, InvalidValue> {
         Text.parse(raw)
     }
 
@@ -221,7 +221,7 @@ impl ValueFormat<String> for Secret {
 }
 
 impl ValueFormat<Vec<String>> for List {
-    fn parse(&self, raw: &RawValue) -> Result<Vec<String>, String> {
+    fn parse(&self, raw: &RawValue) -> Result<Vec<String>, InvalidValue> {
         let expected = format!(
             "a list of {}, such as [{}]",
             self.what,
@@ -251,7 +251,7 @@ impl ValueFormat<Vec<String>> for List {
 }
 
 impl<T: Copy + PartialEq + Sync> ValueFormat<T> for Choice<T> {
-    fn parse(&self, raw: &RawValue) -> Result<T, String> {
+    fn parse(&self, raw: &RawValue) -> Result<T, InvalidValue> {
         let text = raw.text();
         let choice = self.0.iter().find(|(word, _)| Some(*word) == text);
         choice
@@ -284,7 +284,7 @@ impl<T: 'static> Choice<T> {
 }
 
 impl<T, F: ValueFormat<T>> ValueFormat<Option<T>> for OrWord<F> {
-    fn parse(&self, raw: &RawValue) -> Result<Option<T>, String> {
+    fn parse(&self, raw: &RawValue) -> Result<Option<T>, InvalidValue> {
         match raw.text() {
             Some(word) if word == self.word => Ok(None),
             _ => self.format.parse(raw).map(Some),
@@ -317,20 +317,20 @@ fn check_range<T: PartialOrd>(
     value: &T,
     range: &RangeInclusive<T>,
     format: impl Fn(&T) -> String,
-) -> Result<(), String> {
+) -> Result<(), InvalidValue> {
     match range.contains(value) {
         true => Ok(()),
-        false => Err(format!(
-            "is {}; it must be between {} and {}",
-            format(value),
-            format(range.start()),
-            format(range.end())
-        )),
+        false => Err(InvalidValue::OutOfRange {
+            value: format(value),
+            min: format(range.start()),
+            max: format(range.end()),
+        }),
     }
 }
 
-fn addressable<N: TryFrom<u64>>(number: u64) -> Result<N, String> {
-    N::try_from(number).map_err(|_| format!("is {number}, more than this machine can address"))
+fn addressable<N: TryFrom<u64>>(number: u64) -> Result<N, InvalidValue> {
+    let problem = || format!("is {number}, more than this machine can address");
+    N::try_from(number).map_err(|_| InvalidValue::Other(problem()))
 }
 
 fn widen<N>(number: N) -> u64
@@ -341,12 +341,15 @@ where
 }
 
 /// Parses a path. `expected` completes "the path of …".
-pub fn parse_path(raw: &RawValue, expected: &str) -> Result<PathBuf, String> {
-    let expected = format!("it must be the path of {expected}");
-    match raw.text() {
-        Some("") => Err(format!("is empty; {expected}")),
-        Some(path) if path.contains('\0') => Err(format!("contains a null character; {expected}")),
-        Some(path) => Ok(PathBuf::from(path)),
-        None => Err(format!("is {raw}; {expected}")),
-    }
+pub fn parse_path(raw: &RawValue, expected: &str) -> Result<PathBuf, InvalidValue> {
+    let expected = format!("the path of {expected}");
+    let problem = match raw.text() {
+        None => return Err(mismatch(raw, &expected)),
+        Some("") => "is empty",
+        Some(path) if path.contains('\0') => "contains a null character",
+        Some(path) => return Ok(PathBuf::from(path)),
+    };
+    Err(InvalidValue::Other(format!(
+        "{problem}; it must be {expected}"
+    )))
 }

@@ -27,4 +27,4 @@ pub use raw_value::RawValue;
 pub use section::{Conflict, Section};
 pub use setting::{ConfigField, Field, Setting, Values};
 pub use units::{DAY, GIB, HOUR, KIB, MIB, SECOND, TIB, YEAR};
-pub use value_format::ValueFormat;
+pub use value_format::{InvalidValue, ValueFormat};

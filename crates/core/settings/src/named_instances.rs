@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::raw_value::RawValue;
 use crate::setting::{Setting, Values, section, section_mut};
+use crate::value_format::InvalidValue;
 
 /// Longest name of an instance, in bytes. The name and a namespace of the instance form a namespace of the timeline,
 /// which has up to 128 bytes. Few namespaces are long enough to exceed that.
@@ -30,15 +31,14 @@ pub trait InstanceMap: Sync {
     /// Clones of the instances, by name.
     fn all(&self, config: &dyn Values) -> BTreeMap<String, Box<dyn Values>>;
 
-    /// Parses a value into an instance, and adds the instance if it is new. The error completes a sentence that begins
-    /// with the setting's name.
+    /// Parses a value into an instance, and adds the instance if it is new.
     fn parse(
         &self,
         config: &mut dyn Values,
         name: &str,
         setting: &Setting,
         raw: &RawValue,
-    ) -> Result<(), String>;
+    ) -> Result<(), InvalidValue>;
 }
 
 /// One instance, in which the settings of its section find their fields.
@@ -78,7 +78,7 @@ impl<C: Any + Clone + Default> InstanceMap for InstanceField<C> {
         name: &str,
         setting: &Setting,
         raw: &RawValue,
-    ) -> Result<(), String> {
+    ) -> Result<(), InvalidValue> {
         let instances = self.0(section_mut(config));
         let mut instance = Instance(instances.remove(name).unwrap_or_default());
         let parsed = setting.field.parse(&mut instance, raw);

@@ -119,7 +119,7 @@ mod tests {
         tills.parse(&mut shop, &number("1")).unwrap();
         let mut parse = |name, text| instances.field.parse(&mut shop, name, tills, &number(text));
         assert_eq!(parse("oslo", "2"), Ok(()));
-        let problem = parse("rome", "10").unwrap_err();
+        let problem = parse("rome", "10").unwrap_err().to_string();
         assert_eq!(problem, "is 10; it must be between 0 and 9");
 
         let all = instances.field.all(&shop);

@@ -3,7 +3,7 @@
 use std::any::Any;
 
 use crate::raw_value::RawValue;
-use crate::value_format::ValueFormat;
+use crate::value_format::{InvalidValue, ValueFormat};
 
 /// The structs of some sections: a whole configuration, or one named instance. A [`Field`] finds its section by type.
 pub trait Values {
@@ -38,8 +38,8 @@ pub struct Field<C, T: 'static, F> {
 
 /// A [`Field`] of any type.
 pub trait ConfigField: Sync {
-    /// Parses a value into the field. The error completes a sentence that begins with the setting's name.
-    fn parse(&self, config: &mut dyn Values, raw: &RawValue) -> Result<(), String>;
+    /// Parses a value into the field.
+    fn parse(&self, config: &mut dyn Values, raw: &RawValue) -> Result<(), InvalidValue>;
 
     /// The field's value in TOML.
     fn to_toml(&self, config: &dyn Values) -> String;
@@ -120,7 +120,7 @@ impl<C, T, F> Field<C, T, F> {
 }
 
 impl<C: Any + Clone, T: Clone, F: ValueFormat<T>> ConfigField for Field<C, T, F> {
-    fn parse(&self, config: &mut dyn Values, raw: &RawValue) -> Result<(), String> {
+    fn parse(&self, config: &mut dyn Values, raw: &RawValue) -> Result<(), InvalidValue> {
         *(self.at)(section_mut(config)) = self.format.parse(raw)?;
         Ok(())
     }

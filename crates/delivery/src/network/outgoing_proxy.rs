@@ -26,6 +26,14 @@ pub struct OutgoingProxy {
     resolved: Vec<String>,
 }
 
+/// An environment variable has an invalid URL of a proxy.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error("{name} {problem}")]
+pub struct InvalidProxyVariable {
+    name: &'static str,
+    problem: &'static str,
+}
+
 impl OutgoingProxy {
     /// Sends all requests through the proxy at this URL.
     ///
@@ -43,15 +51,15 @@ impl OutgoingProxy {
     /// The proxies that the usual variables name, if any. `variable` returns the value of a variable.
     ///
     /// # Errors
-    /// A variable has an invalid URL. The error is a sentence.
+    /// A variable has an invalid URL.
     pub fn from_environment(
         variable: impl Fn(&str) -> Option<String>,
-    ) -> Result<OutgoingProxy, String> {
+    ) -> Result<OutgoingProxy, InvalidProxyVariable> {
         let [http, https] = VARIABLES.map(|names| match first_set(&names, &variable) {
             None => Ok(None),
             Some((name, url)) => match check_url(&url) {
                 Ok(()) => Ok(Some(url)),
-                Err(problem) => Err(format!("{name} {problem}")),
+                Err(problem) => Err(InvalidProxyVariable { name, problem }),
             },
         });
         let bypassed = first_set(&BYPASS_VARIABLES, &variable)
@@ -158,7 +166,7 @@ fn check_url(url: &str) -> Result<(), &'static str> {
 mod tests {
     use super::*;
 
-    fn from_environment(variables: &[(&str, &str)]) -> Result<OutgoingProxy, String> {
+    fn from_environment(variables: &[(&str, &str)]) -> Result<OutgoingProxy, InvalidProxyVariable> {
         OutgoingProxy::from_environment(|name| {
             let found = variables.iter().find(|it| it.0 == name);
             found.map(|it| it.1.to_owned())
@@ -204,7 +212,9 @@ mod tests {
             "http://",
             "a b",
         ] {
-            let error = from_environment(&[("HTTP_PROXY", url)]).unwrap_err();
+            let error = from_environment(&[("HTTP_PROXY", url)])
+                .unwrap_err()
+                .to_string();
             assert!(
                 error.starts_with("HTTP_PROXY must") && !error.contains("hush"),
                 "{url}"

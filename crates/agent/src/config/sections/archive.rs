@@ -6,8 +6,8 @@ use std::time::Duration;
 use tidings_bucket::{BucketConfig, Endpoint, InvalidAddress, Location, Region};
 use tidings_delivery::OutgoingProxy;
 use tidings_settings::{
-    Count, DAY, File, GIB, HOUR, MIB, OrOff, RawValue, SECOND, Size, Switch, TIB, Text, TimeSpan,
-    ValueFormat, YEAR, section,
+    Count, DAY, File, GIB, HOUR, InvalidValue, MIB, OrOff, RawValue, SECOND, Size, Switch, TIB,
+    Text, TimeSpan, ValueFormat, YEAR, section,
 };
 
 section! {
@@ -110,10 +110,9 @@ impl ArchiveConfig {
 struct Parsed(&'static str);
 
 impl<T: FromStr<Err = InvalidAddress> + Display> ValueFormat<T> for Parsed {
-    fn parse(&self, raw: &RawValue) -> Result<T, String> {
+    fn parse(&self, raw: &RawValue) -> Result<T, InvalidValue> {
         let text: String = Text.parse(raw)?;
-        text.parse()
-            .map_err(|problem: InvalidAddress| problem.to_string())
+        text.parse().map_err(InvalidValue::other)
     }
 
     fn to_toml(&self, value: &T) -> String {
@@ -129,12 +128,13 @@ impl<T: FromStr<Err = InvalidAddress> + Display> ValueFormat<T> for Parsed {
 struct Proxy;
 
 impl ValueFormat<String> for Proxy {
-    fn parse(&self, raw: &RawValue) -> Result<String, String> {
+    fn parse(&self, raw: &RawValue) -> Result<String, InvalidValue> {
         let text: String = Text.parse(raw)?;
         if !text.starts_with("http://") {
-            return Err("must be a URL such as \"http://proxy.example:3128\"".to_owned());
+            let problem = "must be a URL such as \"http://proxy.example:3128\"";
+            return Err(InvalidValue::other(problem));
         }
-        OutgoingProxy::new(&text)?;
+        OutgoingProxy::new(&text).map_err(InvalidValue::other)?;
         Ok(text)
     }
 

@@ -1,7 +1,7 @@
 use std::path::Path;
 
-use tidings_delivery::{AllowedNetworks, OutgoingProxy};
-use tidings_settings::{List, OrOff, RawValue, Text, ValueFormat, section};
+use tidings_delivery::{AllowedNetworks, InvalidProxyVariable, OutgoingProxy};
+use tidings_settings::{InvalidValue, List, OrOff, RawValue, Text, ValueFormat, section};
 
 /// The value of `delivery.proxy` that stands for the usual variables.
 const ENVIRONMENT: &str = "environment";
@@ -79,11 +79,11 @@ impl DeliveryConfig {
     /// Reads the variables that name a proxy. Returns a warning if they and `proxy` do not fit together.
     ///
     /// # Errors
-    /// A variable that is needed is invalid. The error is a sentence.
+    /// A variable that is needed is invalid.
     pub(crate) fn read_proxy_variables(
         &mut self,
         variable: impl Fn(&str) -> Option<String>,
-    ) -> Result<Option<String>, String> {
+    ) -> Result<Option<String>, InvalidProxyVariable> {
         let in_use = OutgoingProxy::variable_in_use(&variable);
         if self.proxy.as_deref() == Some(ENVIRONMENT) {
             self.proxy_of_environment = Some(OutgoingProxy::from_environment(variable)?);
@@ -114,15 +114,15 @@ impl DeliveryConfig {
 struct Proxy;
 
 impl ValueFormat<String> for Proxy {
-    fn parse(&self, raw: &RawValue) -> Result<String, String> {
+    fn parse(&self, raw: &RawValue) -> Result<String, InvalidValue> {
         let text: String = Text.parse(raw)?;
         // Otherwise a misspelt word would count as a host name.
         if text != ENVIRONMENT && !text.contains(':') {
-            return Err(format!(
+            return Err(InvalidValue::Other(format!(
                 "must be a URL such as \"http://proxy.example:3128\", \"{ENVIRONMENT}\" or \"off\""
-            ));
+            )));
         }
-        OutgoingProxy::new(&text)?;
+        OutgoingProxy::new(&text).map_err(InvalidValue::other)?;
         Ok(text)
     }
 

@@ -3,8 +3,8 @@ use std::collections::BTreeMap;
 use tidings_api::LinkConfig;
 use tidings_event::LinkTemplate;
 use tidings_settings::{
-    Conflict, InstanceField, List, NamedInstances, OrAuto, OrOff, RawValue, Text, ValueFormat,
-    section,
+    Conflict, InstanceField, InvalidValue, List, NamedInstances, OrAuto, OrOff, RawValue, Text,
+    ValueFormat, section,
 };
 
 /// The table of the named links.
@@ -86,10 +86,10 @@ impl LinksConfig {
 }
 
 impl ValueFormat<LinkTemplate> for Template {
-    fn parse(&self, raw: &RawValue) -> Result<LinkTemplate, String> {
+    fn parse(&self, raw: &RawValue) -> Result<LinkTemplate, InvalidValue> {
         let text: String = Text.parse(raw)?;
         text.parse()
-            .map_err(|error| format!("is not a valid link: {error}"))
+            .map_err(|error| InvalidValue::Other(format!("is not a valid link: {error}")))
     }
 
     fn to_toml(&self, value: &LinkTemplate) -> String {

@@ -1,7 +1,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use tidings_settings::{RawValue, Text, ValueFormat, parse_path, section};
+use tidings_settings::{InvalidValue, RawValue, Text, ValueFormat, parse_path, section};
 
 use crate::config::installation::Installation;
 
@@ -78,20 +78,21 @@ struct NodeName;
 struct Directory;
 
 impl ValueFormat<String> for NodeName {
-    fn parse(&self, raw: &RawValue) -> Result<String, String> {
-        let expected =
-            format!("it must be 1 to {NODE_NAME_BYTES_MAX} characters of A-Z a-z 0-9 . _ -");
-        let name = raw.text().ok_or_else(|| format!("is {raw}; {expected}"))?;
-        if name.is_empty() {
-            return Err(format!("is empty; {expected}"));
-        }
-        if name.len() > NODE_NAME_BYTES_MAX {
-            return Err(format!("is {} bytes long; {expected}", name.len()));
-        }
-        match name.chars().find(|c| !is_node_name_char(*c)) {
-            Some(c) => Err(format!("is {name:?}, which contains {c:?}; {expected}")),
-            None => Ok(name.to_owned()),
-        }
+    fn parse(&self, raw: &RawValue) -> Result<String, InvalidValue> {
+        let problem = match raw.text() {
+            None => format!("is {raw}"),
+            Some("") => "is empty".to_owned(),
+            Some(name) if name.len() > NODE_NAME_BYTES_MAX => {
+                format!("is {} bytes long", name.len())
+            }
+            Some(name) => match name.chars().find(|c| !is_node_name_char(*c)) {
+                Some(c) => format!("is {name:?}, which contains {c:?}"),
+                None => return Ok(name.to_owned()),
+            },
+        };
+        Err(InvalidValue::Other(format!(
+            "{problem}; it must be 1 to {NODE_NAME_BYTES_MAX} characters of A-Z a-z 0-9 . _ -"
+        )))
     }
 
     fn to_toml(&self, value: &String) -> String {
@@ -104,7 +105,7 @@ impl ValueFormat<String> for NodeName {
 }
 
 impl ValueFormat<DataDir> for Directory {
-    fn parse(&self, raw: &RawValue) -> Result<DataDir, String> {
+    fn parse(&self, raw: &RawValue) -> Result<DataDir, InvalidValue> {
         parse_path(raw, "a directory, such as \"/var/lib/tidings\"").map(DataDir::At)
     }
 
