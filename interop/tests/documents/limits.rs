@@ -14,6 +14,12 @@ access http/api USABLE checked for up to {},
 access http/api LINES_PER_ADDRESS_MAX at most {} lines a minute
 access http/api LINES_MAX and {} for all
 access http/api UNCHANGED_PAUSE waits {} after finding nothing new
+access core/access TOKENS_MAX There can be {} tokens
+access core/access POLICIES_MAX tokens, {} policies
+access core/access ISSUERS_MAX and {} issuers
+archive core/archive SEGMENTS_MAX has at most {} segments
+archive core/timeline ARCHIVE_READS_MAX at most {} streams
+archive http/api ARCHIVE_QUESTIONS_MAX Beyond {} questions
 clients http/client UNAVAILABLE_RETRY_TIME retry for {} after a 503
 clients tidings RETRY_TIME_ONE `tidings publish` for {},
 clients tidings RETRY_TIME_LINES {} with `--ndjson`
