@@ -1,3 +1,4 @@
+use std::fmt::Display;
 use std::time::Duration;
 
 use axum::response::{IntoResponse, Response};
@@ -20,6 +21,9 @@ const UNAVAILABLE_RETRY: Duration = Duration::from_secs(1);
 
 /// Longest text of a client that an error message repeats, in characters.
 const EXCERPT_CHARS_MAX: usize = 64;
+
+/// The result of a handler, or with `T` that of one of its steps.
+pub(crate) type ApiResult<T = Response> = Result<T, ApiError>;
 
 /// An error response: a status, a code for programs, and a sentence that says what is wrong and how to
 /// correct it.
@@ -53,8 +57,8 @@ impl ApiError {
         ApiError::new(code, message).with_retry_after(UNAVAILABLE_RETRY)
     }
 
-    pub(crate) fn internal(message: impl Into<String>) -> ApiError {
-        ApiError::new(ErrorCode::Internal, message)
+    pub(crate) fn internal(cause: impl Display) -> ApiError {
+        ApiError::new(ErrorCode::Internal, cause.to_string())
     }
 
     /// Sets a field for programs, next to `Code` and `Message`.

@@ -16,7 +16,7 @@ use tidings_access::{Creator, Grants, Level, Permission, RESERVED_TOPICS, Right}
 use tidings_api_types::ErrorCode;
 use tidings_event::{DEFAULT_NAMESPACE, Filter, NewEvent, Timestamp};
 
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::shutdown::{ShutdownSignal, ShutdownWatch};
 
 /// The owner of a token, or the anonymous sender of a request without a token.
@@ -151,7 +151,7 @@ impl Caller {
         &self,
         topics: impl IntoIterator<Item = &'a str>,
         namespace: Option<&str>,
-    ) -> Result<(), ApiError> {
+    ) -> ApiResult<()> {
         let namespace = match namespace {
             None | Some("") => Some(DEFAULT_NAMESPACE),
             Some("*") => None,
@@ -174,7 +174,7 @@ impl Caller {
     ///
     /// # Errors
     /// 403 for the first event that it may not publish.
-    pub(crate) fn check_publish(&self, events: &[NewEvent<'_>]) -> Result<(), ApiError> {
+    pub(crate) fn check_publish(&self, events: &[NewEvent<'_>]) -> ApiResult<()> {
         let grants = self.grants();
         for event in events {
             check_topic(&event.topic)?;
@@ -194,7 +194,7 @@ impl Caller {
     ///
     /// # Errors
     /// 403 if it may not.
-    pub(crate) fn check_write(&self, entry: &NewEvent<'_>) -> Result<(), ApiError> {
+    pub(crate) fn check_write(&self, entry: &NewEvent<'_>) -> ApiResult<()> {
         check_topic(&entry.topic)?;
         let grants = self.grants();
         match grants.permits(
@@ -248,7 +248,7 @@ pub fn reserved_topic_reason(topic: &str) -> Option<String> {
     })
 }
 
-fn check_topic(topic: &str) -> Result<(), ApiError> {
+fn check_topic(topic: &str) -> ApiResult<()> {
     match reserved_topic_reason(topic) {
         None => Ok(()),
         Some(reason) => Err(ApiError::new(ErrorCode::TopicReserved, reason)),
@@ -268,7 +268,7 @@ fn forbidden_event(permission: &str, event: &NewEvent<'_>) -> ApiError {
 impl<S: Sync> FromRequestParts<S> for Caller {
     type Rejection = ApiError;
 
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Caller, ApiError> {
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> ApiResult<Caller> {
         let caller = parts.extensions.get::<Caller>().cloned();
         caller.ok_or_else(ApiError::permission_denied)
     }

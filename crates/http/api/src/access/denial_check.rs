@@ -11,7 +11,7 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
 use crate::backend::timeline::Timeline;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 
 /// How long a denial waits for the leader. Shorter than the time after which a relay abandons a server.
 const CONFIRM_WAIT_MAX: Duration = Duration::from_secs(2);
@@ -34,7 +34,7 @@ impl DenialCheck {
         &self,
         timeline: &dyn Timeline,
         checked_version: u64,
-    ) -> Result<bool, ApiError> {
+    ) -> ApiResult<bool> {
         let is_confirmed = timeline.has_leader()
             && timeout(CONFIRM_WAIT_MAX, self.catch_up(timeline)).await == Ok(true);
         match is_confirmed {
@@ -68,7 +68,7 @@ pub(crate) fn depends_on_state(presented: &[u8]) -> bool {
 ///
 /// # Errors
 /// 503 if the server has received nothing from its cluster yet.
-pub(crate) fn check_has_state(timeline: &dyn Timeline) -> Result<(), ApiError> {
+pub(crate) fn check_has_state(timeline: &dyn Timeline) -> ApiResult<()> {
     match timeline.state().timeline.is_some() || timeline.has_leader() {
         true => Ok(()),
         false => Err(cannot_check()),

@@ -23,7 +23,7 @@ use tokio::time::{Instant, Sleep, sleep};
 use tracing::warn;
 
 use crate::config::{HttpConfig, StreamConfig};
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::metrics::Counter;
 use crate::protocol::peer_address::PeerAddress;
 
@@ -133,7 +133,7 @@ impl LimitsByAddress {
         self: &Arc<LimitsByAddress>,
         peer: PeerAddress,
         config: &HttpConfig,
-    ) -> Result<ClientSlot, ApiError> {
+    ) -> ApiResult<ClientSlot> {
         let client = Caller::Address(peer.limited());
         let share = config.connections_per_address_max;
         // A trusted proxy has the connections of all its clients, whose requests are counted instead.
@@ -152,7 +152,7 @@ impl LimitsByAddress {
         self: &Arc<LimitsByAddress>,
         client: Caller,
         config: &StreamConfig,
-    ) -> Result<ClientSlot, ApiError> {
+    ) -> ApiResult<ClientSlot> {
         let all = usize::try_from(config.streams_max).unwrap_or(usize::MAX);
         let share = config.streams_per_client_max;
         let max = share.of(all, client.is_loopback());
@@ -164,7 +164,7 @@ impl LimitsByAddress {
         limit: &OpenLimit,
         client: Caller,
         max: usize,
-    ) -> Result<ClientSlot, ApiError> {
+    ) -> ApiResult<ClientSlot> {
         let (counts, what, setting) = (limit.counts, limit.what, limit.setting);
         let mut by_client = lock(&counts(self).by_client);
         let open = by_client.entry(client.clone()).or_default();
@@ -211,7 +211,7 @@ impl LimitsByAddress {
     ///
     /// # Errors
     /// If the caller sends more than `http.requests_per_second_max` or `http.request_bytes_per_second_max` allows.
-    pub(crate) fn admit(&self, caller: &Caller, config: &HttpConfig) -> Result<(), ApiError> {
+    pub(crate) fn admit(&self, caller: &Caller, config: &HttpConfig) -> ApiResult<()> {
         let (requests_max, bytes_max) = (
             config.requests_per_second_max,
             config.request_bytes_per_second_max,

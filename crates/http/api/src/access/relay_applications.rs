@@ -15,7 +15,7 @@ use crate::access::authorizer::Denied;
 use crate::access::caller::Identity;
 use crate::access::relay_callers::{CONCURRENT_CHECKS_MAX, request_check};
 use crate::backend::upstream::{Upstream, UpstreamFailure};
-use crate::error::ApiError;
+use crate::error::ApiResult;
 
 /// What servers have said about applications, by their IDs. Each request is checked, so this only connects an
 /// application with its open streams.
@@ -34,7 +34,7 @@ impl RelayApplications {
         upstream: &Arc<dyn Upstream>,
         token: &AppToken<'_>,
         presented: &[u8],
-    ) -> Result<Arc<Identity>, ApiError> {
+    ) -> ApiResult<Arc<Identity>> {
         let id = token.application();
         match check(&**upstream, id, Bytes::copy_from_slice(presented)).await? {
             TokenCheck::Permitted(caller) => Ok(self.update(id, caller.into_identity())),

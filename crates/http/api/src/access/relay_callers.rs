@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use crate::access::caller::Identity;
 use crate::access::checked_caller::{CheckedCaller, UNGUARDED_PARAMETER};
 use crate::backend::upstream::{ForwardRequest, Upstream, UpstreamFailure};
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 
 /// How long an answer counts. Callers with open requests are checked again after it, so that a revocation reaches the
 /// relay within a second.
@@ -70,7 +70,7 @@ impl RelayCallers {
         &self,
         upstream: &Arc<dyn Upstream>,
         presented: &[u8],
-    ) -> Result<Arc<Identity>, ApiError> {
+    ) -> ApiResult<Arc<Identity>> {
         let hash: [u8; 32] = Sha256::digest(presented).into();
         if let Some(identity) = self.recent(&hash, FRESH) {
             return Ok(identity);

@@ -43,7 +43,7 @@ use crate::backend::relay_catalog::RelayCatalog;
 use crate::backend::status_source::StatusSource;
 use crate::backend::timeline::Timeline;
 use crate::config::ApiConfig;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::metrics::Metrics;
 use crate::shutdown::ShutdownSignal;
 
@@ -254,7 +254,7 @@ impl App {
         &self,
         timeline: &dyn Timeline,
         presented: &[u8],
-    ) -> Result<Arc<Identity>, ApiError> {
+    ) -> ApiResult<Arc<Identity>> {
         let now = Timestamp::from(SystemTime::now());
         let Some(accessor) = Token::accessor_of(presented) else {
             return self.jwt_callers.find(timeline, presented, now).await;
@@ -312,7 +312,7 @@ impl Deref for ServerApp {
 impl FromRequestParts<Arc<App>> for ServerApp {
     type Rejection = ApiError;
 
-    async fn from_request_parts(_: &mut Parts, app: &Arc<App>) -> Result<ServerApp, ApiError> {
+    async fn from_request_parts(_: &mut Parts, app: &Arc<App>) -> ApiResult<ServerApp> {
         match &app.backend {
             Backend::Server(timeline) => Ok(ServerApp {
                 app: Arc::clone(app),

@@ -5,7 +5,7 @@ use tidings_timeline::Turns;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{JoinError, spawn_blocking};
 
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 
 /// Concurrent lists of the state and sorts of it for a stream's snapshot; further ones wait. Most take microseconds, but
 /// each can keep a core busy.
@@ -85,7 +85,7 @@ impl Permits {
     }
 
     /// Makes the body of a response from a list, whose memory counts until the body is sent.
-    pub(crate) fn list_body(&self, text: impl Into<Bytes>) -> Result<Bytes, ApiError> {
+    pub(crate) fn list_body(&self, text: impl Into<Bytes>) -> ApiResult<Bytes> {
         let text = text.into();
         if text.len() <= SHORT_LIST_BYTES_MAX {
             return Ok(text);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 
 /// A question that may take longer than this counts as long. Short ones never wait for long ones.
 const SHORT_TIME_MAX: Duration = Duration::from_secs(1);
@@ -48,10 +48,7 @@ impl QuestionSlots {
     }
 
     /// Waits for a slot for a question that may take `time_max`.
-    pub(crate) async fn acquire(
-        &self,
-        time_max: Duration,
-    ) -> Result<OwnedSemaphorePermit, ApiError> {
+    pub(crate) async fn acquire(&self, time_max: Duration) -> ApiResult<OwnedSemaphorePermit> {
         let slots = match time_max <= SHORT_TIME_MAX {
             true => &self.short,
             false => &self.long,

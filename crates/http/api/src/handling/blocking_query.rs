@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use ulid::Ulid;
 
 use crate::app::{App, ServerApp};
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::metrics::GaugeGuard;
 use crate::protocol::frame_lines::split_lines;
 use crate::protocol::query_parameters::QueryParameters;
@@ -31,7 +31,7 @@ pub(crate) struct BlockingQuery {
 
 impl BlockingQuery {
     /// Parses `index` and `wait`. The error messages are Nomad's.
-    pub(crate) fn parse(app: &App, query: &QueryParameters<'_>) -> Result<BlockingQuery, ApiError> {
+    pub(crate) fn parse(app: &App, query: &QueryParameters<'_>) -> ApiResult<BlockingQuery> {
         let wait_max = app.config.state.wait_max;
         let wait = match query.get("wait") {
             None => wait_max,

@@ -8,14 +8,11 @@ use tidings_event::{
 
 use crate::access::caller::Caller;
 use crate::app::App;
-use crate::error::{ApiError, excerpt};
+use crate::error::{ApiError, ApiResult, excerpt};
 use crate::protocol::query_parameters::QueryParameters;
 
 /// Parses all parameters `topic`.
-pub(crate) fn parse_topics(
-    query: &QueryParameters<'_>,
-    topics_max: usize,
-) -> Result<TopicSet, ApiError> {
+pub(crate) fn parse_topics(query: &QueryParameters<'_>, topics_max: usize) -> ApiResult<TopicSet> {
     let topics: Vec<&str> = query.all("topic").collect();
     if topics.len() > topics_max {
         return Err(ApiError::new(
@@ -30,9 +27,7 @@ pub(crate) fn parse_topics(
 }
 
 /// Compiles the parameters `filter` and `search`, on a thread where a slow compilation delays no other request.
-pub(crate) async fn compile_filter(
-    query: &QueryParameters<'_>,
-) -> Result<Option<Expression>, ApiError> {
+pub(crate) async fn compile_filter(query: &QueryParameters<'_>) -> ApiResult<Option<Expression>> {
     let filter = query.get("filter").map(str::to_owned);
     let search = query.get("search").map(str::to_owned);
     if filter.is_none() && search.is_none() {
@@ -58,7 +53,7 @@ pub(crate) async fn compile_filter(
 }
 
 /// Parses the parameter `severity`: the lowest severity of the events that a client wants.
-pub(crate) fn parse_severity(query: &QueryParameters<'_>) -> Result<Severity, ApiError> {
+pub(crate) fn parse_severity(query: &QueryParameters<'_>) -> ApiResult<Severity> {
     let severity = query
         .get("severity")
         .map(str::parse::<Severity>)
@@ -69,7 +64,7 @@ pub(crate) fn parse_severity(query: &QueryParameters<'_>) -> Result<Severity, Ap
 }
 
 /// Parses the parameters `include` and `exclude`.
-pub(crate) fn parse_values(query: &QueryParameters<'_>) -> Result<ValueFilter, ApiError> {
+pub(crate) fn parse_values(query: &QueryParameters<'_>) -> ApiResult<ValueFilter> {
     let mut values = ValueFilter::default();
     (query.all("include").try_for_each(|it| values.include(it)))
         .and_then(|()| query.all("exclude").try_for_each(|it| values.exclude(it)))
@@ -78,7 +73,7 @@ pub(crate) fn parse_values(query: &QueryParameters<'_>) -> Result<ValueFilter, A
 }
 
 /// Parses the parameter `summary`: whether each event or entry gets the field `Summary`.
-pub(crate) fn wants_summaries(query: &QueryParameters<'_>) -> Result<bool, ApiError> {
+pub(crate) fn wants_summaries(query: &QueryParameters<'_>) -> ApiResult<bool> {
     query.flag("summary").map_err(|value| {
         let message = format!("summary={} is neither true nor false", excerpt(value));
         ApiError::new(ErrorCode::SummaryInvalid, message)
@@ -91,7 +86,7 @@ pub(crate) async fn parse_filter(
     query: &QueryParameters<'_>,
     app: &App,
     caller: &Caller,
-) -> Result<Filter, ApiError> {
+) -> ApiResult<Filter> {
     let topics = parse_topics(query, app.config.stream.topics_max)?;
     caller.check_read(query.all("topic"), query.first("namespace"))?;
     let severity = parse_severity(query)?;

@@ -15,7 +15,7 @@ use crate::access::authorizer::{CLIENT_TOKEN, NOMAD_TOKEN, presented_token};
 use crate::access::caller::Caller;
 use crate::app::App;
 use crate::backend::upstream::{ForwardRequest, ForwardResponse, Upstream};
-use crate::error::ApiError;
+use crate::error::ApiResult;
 use crate::handling::inbox_address::{INBOX_ORIGIN, inbox_origin};
 use crate::handling::request_body::read_body;
 use crate::protocol::peer_address::PeerAddress;
@@ -40,7 +40,7 @@ pub(crate) async fn forward(
     app: &App,
     upstream: &Arc<dyn Upstream>,
     request: Request,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let (parts, body) = request.into_parts();
     let body = read_body(app, body, app.config.publish.body_bytes).await?;
     let names_inboxes = parts.uri.path().starts_with("/v1/inboxes") && app.inboxes.is_enabled();
@@ -53,10 +53,7 @@ pub(crate) async fn forward(
 }
 
 /// Forwards a request whose body may be too large for memory, while the body arrives.
-pub(crate) async fn forward_streaming(
-    upstream: &Arc<dyn Upstream>,
-    request: Request,
-) -> Result<Response, ApiError> {
+pub(crate) async fn forward_streaming(upstream: &Arc<dyn Upstream>, request: Request) -> ApiResult {
     let (parts, body) = request.into_parts();
     let is_post = parts.method == Method::POST;
     let request = forward_request(parts, Bytes::new());
@@ -74,7 +71,7 @@ pub(crate) async fn forward_numbered(
     upstream: &Arc<dyn Upstream>,
     parts: &Parts,
     body: Body,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let mut forwarded = client_headers(parts);
     for name in [
         header::CONTENT_TYPE,

@@ -9,7 +9,7 @@ use tidings_event::Index;
 use tidings_timeline::StateView;
 
 use crate::app::ServerApp;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::set_timeline_header;
 
@@ -29,7 +29,7 @@ pub(crate) enum Freshness {
 
 impl Freshness {
     /// Parses the parameters `stale` and `consistent`.
-    pub(crate) fn parse(query: &QueryParameters<'_>) -> Result<Freshness, ApiError> {
+    pub(crate) fn parse(query: &QueryParameters<'_>) -> ApiResult<Freshness> {
         // The message is Nomad's for `stale`. Nomad does not validate `consistent`.
         let flag = |name: &str, code| match query.first(name) {
             None | Some("false") => Ok(false),
@@ -54,7 +54,7 @@ impl Freshness {
     }
 
     /// Waits until the server's state is fresh enough.
-    pub(crate) async fn wait(self, app: &ServerApp) -> Result<(), ApiError> {
+    pub(crate) async fn wait(self, app: &ServerApp) -> ApiResult<()> {
         match self {
             Freshness::Stale => Ok(()),
             Freshness::WithLeader if app.timeline.has_leader() => Ok(()),
@@ -73,7 +73,7 @@ impl Freshness {
 
 /// Checks that the server has a history. One that waits for its cluster, or is being replaced, would answer that nothing
 /// has happened.
-pub(crate) fn check_has_history(app: &ServerApp) -> Result<(), ApiError> {
+pub(crate) fn check_has_history(app: &ServerApp) -> ApiResult<()> {
     match app.state().timeline.is_some() || app.timeline.has_leader() {
         true => Ok(()),
         false => Err(ApiError::unavailable(
@@ -84,17 +84,14 @@ pub(crate) fn check_has_history(app: &ServerApp) -> Result<(), ApiError> {
 }
 
 /// Returns the state as fresh as the query string requires.
-pub(crate) async fn read_state(
-    app: &ServerApp,
-    query: Option<&str>,
-) -> Result<Arc<StateView>, ApiError> {
+pub(crate) async fn read_state(app: &ServerApp, query: Option<&str>) -> ApiResult<Arc<StateView>> {
     let query = QueryParameters::parse(query);
     Freshness::parse(&query)?.wait(app).await?;
     Ok(app.state())
 }
 
 /// Returns the state with every change that was acknowledged before the call.
-pub(crate) async fn read_latest_state(app: &ServerApp) -> Result<Arc<StateView>, ApiError> {
+pub(crate) async fn read_latest_state(app: &ServerApp) -> ApiResult<Arc<StateView>> {
     Freshness::Consistent.wait(app).await?;
     Ok(app.state())
 }

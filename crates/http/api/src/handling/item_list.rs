@@ -16,7 +16,7 @@ use tidings_api_types::ErrorCode;
 use tidings_timeline::StateView;
 
 use crate::app::ServerApp;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::handling::freshness::Freshness;
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::json_text_response;
@@ -51,11 +51,7 @@ struct Items {
 }
 
 impl ItemList {
-    pub(crate) async fn respond(
-        self,
-        app: ServerApp,
-        query: Option<&str>,
-    ) -> Result<Response, ApiError> {
+    pub(crate) async fn respond(self, app: ServerApp, query: Option<&str>) -> ApiResult {
         let query = QueryParameters::parse(query);
         let per_page = query.get("per_page").map(str::parse::<i32>).transpose();
         let per_page = per_page.map_err(|_| {

@@ -6,16 +6,13 @@ use tokio::time::Instant;
 
 use crate::app::App;
 use crate::backend::timeline::{CommandResult, ProposeFailure};
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 
 /// Submits commands and waits for their results.
 ///
 /// While the leader changes, the group is submitted again if it was not recorded or if a repetition has no
 /// further effect. A request submits one group at a time, so retries keep the order.
-pub(crate) async fn propose(
-    app: &App,
-    group: CommandGroup,
-) -> Result<Vec<CommandResult>, ApiError> {
+pub(crate) async fn propose(app: &App, group: CommandGroup) -> ApiResult<Vec<CommandResult>> {
     let began = Instant::now();
     let leader_wait = LeaderWait::start();
     let group = group.complete();
@@ -49,18 +46,14 @@ pub(crate) async fn write_record(
     name: &str,
     value: &impl Serialize,
     invalid: ErrorCode,
-) -> Result<(), ApiError> {
-    let value = serde_json::to_vec(value).map_err(|error| ApiError::internal(error.to_string()))?;
+) -> ApiResult<()> {
+    let value = serde_json::to_vec(value).map_err(ApiError::internal)?;
     change_records(app, &[(name, Some(&value))], invalid).await?;
     Ok(())
 }
 
 /// Deletes a record of the state. Returns false if there was none. An invalid name is rejected with the code `invalid`.
-pub(crate) async fn delete_record(
-    app: &App,
-    name: &str,
-    invalid: ErrorCode,
-) -> Result<bool, ApiError> {
+pub(crate) async fn delete_record(app: &App, name: &str, invalid: ErrorCode) -> ApiResult<bool> {
     change_records(app, &[(name, None)], invalid).await
 }
 
@@ -70,7 +63,7 @@ pub(crate) async fn change_records(
     app: &App,
     changes: &[(&str, Option<&[u8]>)],
     invalid: ErrorCode,
-) -> Result<bool, ApiError> {
+) -> ApiResult<bool> {
     let mut group = CommandGroup::new();
     for &(name, value) in changes {
         group
@@ -92,7 +85,7 @@ pub(crate) async fn compare_and_set(
     app: &App,
     group: CommandGroup,
     subject: &str,
-) -> Result<bool, ApiError> {
+) -> ApiResult<bool> {
     match rejection_of(propose(app, group).await?.last(), subject)? {
         None => Ok(true),
         Some(Rejection::CasMismatch { .. }) => Ok(false),
@@ -104,7 +97,7 @@ pub(crate) async fn compare_and_set(
 pub(crate) fn rejection_of(
     result: Option<&CommandResult>,
     subject: &str,
-) -> Result<Option<Rejection>, ApiError> {
+) -> ApiResult<Option<Rejection>> {
     match result {
         Some(CommandResult::Applied(Outcome::Done)) => Ok(None),
         Some(CommandResult::Applied(Outcome::Rejected(rejection))) => {

@@ -5,15 +5,12 @@ use tidings_event::{DigestFilter, FrameView, Index};
 use tidings_history::{Moment, MomentError, Past, UnknownVersion};
 use tidings_timeline::EntryName;
 
-use crate::error::{ApiError, excerpt};
+use crate::error::{ApiError, ApiResult, excerpt};
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::time_parameters::parse_time;
 
 /// The moment in the parameter `name`, if there is one. Digits alone are an index.
-pub(crate) fn parse_moment(
-    query: &QueryParameters<'_>,
-    name: &str,
-) -> Result<Option<Moment>, ApiError> {
+pub(crate) fn parse_moment(query: &QueryParameters<'_>, name: &str) -> ApiResult<Option<Moment>> {
     let Some(text) = query.first(name) else {
         return Ok(None);
     };

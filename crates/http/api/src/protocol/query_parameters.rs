@@ -3,7 +3,7 @@ use std::borrow::Cow;
 use percent_encoding::percent_decode_str;
 use tidings_api_types::ErrorCode;
 
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 
 /// The decoded parameters of a query string, in their order.
 ///
@@ -66,7 +66,7 @@ impl<'a> QueryParameters<'a> {
         name: &str,
         code: ErrorCode,
         meaning: &str,
-    ) -> Result<bool, ApiError> {
+    ) -> ApiResult<bool> {
         match self.first(name) {
             None | Some("false") => Ok(false),
             Some("" | "true") => Ok(true),

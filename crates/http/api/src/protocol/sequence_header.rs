@@ -5,7 +5,7 @@ use tidings_api_types::ErrorCode;
 use tidings_timeline::SequenceNumber;
 use ulid::{ULID_LEN, Ulid};
 
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 
 /// The publisher's ID, its epoch, and the number of the request's first transaction.
 pub(crate) const SEQUENCE_HEADER: &str = "x-tidings-sender";
@@ -14,9 +14,7 @@ pub(crate) const SEQUENCE_HEADER: &str = "x-tidings-sender";
 ///
 /// # Errors
 /// 400 if the header is malformed.
-pub(crate) fn parse_sequence_header(
-    headers: &HeaderMap,
-) -> Result<Option<SequenceNumber>, ApiError> {
+pub(crate) fn parse_sequence_header(headers: &HeaderMap) -> ApiResult<Option<SequenceNumber>> {
     let Some(value) = headers.get(SEQUENCE_HEADER) else {
         return Ok(None);
     };

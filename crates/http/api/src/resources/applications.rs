@@ -1,7 +1,6 @@
 //! `/v1/apps`: applications with their own secret and role, as an alternative to the agents' token.
 
 use axum::extract::{Path, Request};
-use axum::response::Response;
 use serde_json::json;
 use tidings_api_types::access::applications::{
     ApplicationChange, ApplicationInfo, ApplicationList,
@@ -17,7 +16,7 @@ use crate::access::application::{
 use crate::access::audit_log::AuditDetails;
 use crate::access::checked_caller::CheckedCaller;
 use crate::app::{App, ServerApp};
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::handling::freshness::read_latest_state;
 use crate::handling::propose::{delete_record, write_record};
 use crate::handling::request_body::{read_body, read_json};
@@ -35,11 +34,7 @@ const TOKEN_CHECK_BYTES_MAX: usize = 4_096;
 
 /// `POST /v1/apps/{id}/check`, for relays: the body is a token. An empty body asks whether the application, whose token
 /// the relay has checked before, still has the same permissions.
-pub(crate) async fn check(
-    app: ServerApp,
-    Path(id): Path<String>,
-    request: Request,
-) -> Result<Response, ApiError> {
+pub(crate) async fn check(app: ServerApp, Path(id): Path<String>, request: Request) -> ApiResult {
     let query = QueryParameters::parse(request.uri().query());
     let knows_policies = query.flag(POLICIES_PARAMETER) == Ok(true);
     let presented = read_body(&app, request.into_body(), TOKEN_CHECK_BYTES_MAX).await?;
@@ -83,7 +78,7 @@ fn check_for_relay(
 }
 
 /// `GET /v1/apps`.
-pub(crate) async fn list(app: ServerApp) -> Result<Response, ApiError> {
+pub(crate) async fn list(app: ServerApp) -> ApiResult {
     let view = read_latest_state(&app).await?;
     let all = view.records(RECORD_PREFIX).map(|(name, record)| {
         let id = &name[RECORD_PREFIX.len()..];
@@ -102,11 +97,7 @@ pub(crate) async fn list(app: ServerApp) -> Result<Response, ApiError> {
 }
 
 /// `PUT /v1/apps/{id}`.
-pub(crate) async fn put(
-    app: ServerApp,
-    Path(id): Path<String>,
-    request: Request,
-) -> Result<Response, ApiError> {
+pub(crate) async fn put(app: ServerApp, Path(id): Path<String>, request: Request) -> ApiResult {
     let invalid = |message: String| ApiError::new(ErrorCode::ApplicationInvalid, message);
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.@".contains(&byte);
     if !(1..=ID_BYTES_MAX).contains(&id.len()) || !id.bytes().all(is_allowed) {
@@ -170,7 +161,7 @@ pub(crate) async fn put(
 }
 
 /// `DELETE /v1/apps/{id}`.
-pub(crate) async fn delete(app: ServerApp, Path(id): Path<String>) -> Result<Response, ApiError> {
+pub(crate) async fn delete(app: ServerApp, Path(id): Path<String>) -> ApiResult {
     let record = format!("{RECORD_PREFIX}{id}");
     if !delete_record(&app, &record, ErrorCode::ApplicationInvalid).await? {
         return Err(ApiError::new(

@@ -4,7 +4,6 @@
 use std::time::{Duration, SystemTime};
 
 use axum::extract::Request;
-use axum::response::Response;
 use http::{HeaderMap, Method, StatusCode};
 use serde_json::value::to_raw_value;
 use tidings_api_types::access::audit::{AuditEntry, AuditedRequest, ReportingRelay};
@@ -19,7 +18,7 @@ use crate::access::caller::Caller;
 use crate::app::{App, ServerApp};
 use crate::backend::Backend;
 use crate::backend::upstream::{ForwardRequest, Upstream};
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::handling::propose::propose;
 use crate::handling::request_body::read_body;
 use crate::protocol::response::json_response;
@@ -84,11 +83,7 @@ async fn store(app: &App, entry: &AuditEntry) {
 }
 
 /// `POST /v1/audit/denied`, for relays.
-pub(crate) async fn record_denied(
-    app: ServerApp,
-    caller: Caller,
-    request: Request,
-) -> Result<Response, ApiError> {
+pub(crate) async fn record_denied(app: ServerApp, caller: Caller, request: Request) -> ApiResult {
     let relay = ReportingRelay {
         accessor: caller.identity().accessor.clone(),
         address: address_of(&request),
@@ -124,9 +119,9 @@ async fn report(upstream: &dyn Upstream, entry: &AuditEntry) -> Result<(), Strin
     }
 }
 
-async fn publish(app: &App, entry: &AuditEntry) -> Result<(), ApiError> {
+async fn publish(app: &App, entry: &AuditEntry) -> ApiResult<()> {
     let (request, accessor) = (&entry.request, entry.accessor.as_str());
-    let payload = to_raw_value(entry).map_err(|error| ApiError::internal(error.to_string()))?;
+    let payload = to_raw_value(entry).map_err(ApiError::internal)?;
     let event = NewEvent {
         topic: TOPIC.into(),
         r#type: event_type(request).into(),

@@ -1,7 +1,6 @@
 //! `/v1/catalog`: the event types that programs registered, and those of GlusterFS.
 
 use axum::extract::{Path, RawQuery, Request};
-use axum::response::Response;
 use serde_json::{Value, json};
 use tidings_api_types::{Done, ErrorCode};
 use tidings_event::{NewEvent, OwnedNewEvent, Rule};
@@ -14,7 +13,7 @@ use tidings_timeline::StateView;
 use tracing::info;
 
 use crate::app::ServerApp;
-use crate::error::{ApiError, excerpt};
+use crate::error::{ApiError, ApiResult, excerpt};
 use crate::handling::freshness::{read_latest_state, read_state};
 use crate::handling::item_list::ItemList;
 use crate::handling::propose::change_records;
@@ -25,7 +24,7 @@ use crate::protocol::response::json_response;
 /// `GET /v1/catalog`; with `checked=true` only the types that relays need. Types have their rules only with `rules=true`,
 /// because relays and command lines of earlier versions reject unknown fields. Relays get more than the basic part of
 /// rules only with `whole_rules=true`, for the same reason.
-pub(crate) async fn list(app: ServerApp, RawQuery(query): RawQuery) -> Result<Response, ApiError> {
+pub(crate) async fn list(app: ServerApp, RawQuery(query): RawQuery) -> ApiResult {
     let parameters = QueryParameters::parse(query.as_deref());
     let is_checked = parameters.first("checked") == Some("true");
     let with_rules = parameters.flag("rules").map_err(|value| {
@@ -74,7 +73,7 @@ pub(crate) async fn get(
     app: ServerApp,
     Path((topic, r#type)): Path<(String, String)>,
     RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let view = read_state(&app, query.as_deref()).await?;
     let record = view.record(&type_record_name(&topic, &r#type));
     let found = record.and_then(|record| serde_json::from_slice(&record.value).ok());
@@ -87,7 +86,7 @@ pub(crate) async fn put(
     app: ServerApp,
     Path((topic, r#type)): Path<(String, String)>,
     request: Request,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let given: RegisteredType = read_json(&app, request, ErrorCode::TypeInvalid).await?;
     for (field, in_body, in_path) in [
         ("Topic", &given.topic, &topic),
@@ -104,8 +103,7 @@ pub(crate) async fn put(
     }
     // An event must be able to have this topic and type.
     let event = OwnedNewEvent::new(&*topic, &*r#type);
-    let event =
-        serde_json::to_vec(&event).map_err(|error| ApiError::internal(error.to_string()))?;
+    let event = serde_json::to_vec(&event).map_err(ApiError::internal)?;
     NewEvent::parse(&event)?.check(&app.config.limits)?;
     let registered = RegisteredType {
         topic,
@@ -129,7 +127,7 @@ pub(crate) async fn put(
 pub(crate) async fn delete(
     app: ServerApp,
     Path((topic, r#type)): Path<(String, String)>,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let no_rules = rules_records(&topic, &r#type, &Value::Null)?;
     match change(&app, &topic, &r#type, None, &no_rules).await? {
         true => Ok(json_response(&Done::default())),
@@ -144,7 +142,7 @@ async fn change(
     r#type: &str,
     record: Option<&[u8]>,
     [basic_rules, whole_rules]: &[RulesRecord; 2],
-) -> Result<bool, ApiError> {
+) -> ApiResult<bool> {
     let changes = [
         (&*whole_rules.0, whole_rules.1.as_deref()),
         (&*basic_rules.0, basic_rules.1.as_deref()),

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use axum::extract::{Path, Request};
-use axum::response::Response;
 use serde_json::Value;
 use tidings_access::{ISSUER_PREFIX, ISSUERS_MAX, Issuer, find_issuer};
 use tidings_api_types::access::issuers::{IssuerInfo, IssuerList};
@@ -14,7 +13,7 @@ use tracing::info;
 
 use crate::access::jwt_callers::{KeySet, KeysError, SUPPORTED_KEYS, read_keys};
 use crate::app::ServerApp;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::handling::freshness::read_latest_state;
 use crate::handling::propose::{delete_record, write_record};
 use crate::handling::request_body::read_json;
@@ -26,7 +25,7 @@ const NAME_BYTES_MAX: usize = 64;
 const KEYS_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// `GET /v1/issuers`.
-pub(crate) async fn list(app: ServerApp) -> Result<Response, ApiError> {
+pub(crate) async fn list(app: ServerApp) -> ApiResult {
     let view = read_latest_state(&app).await?;
     let issuers = view.records(ISSUER_PREFIX).filter_map(|(name, _)| {
         let name = &name[ISSUER_PREFIX.len()..];
@@ -38,18 +37,14 @@ pub(crate) async fn list(app: ServerApp) -> Result<Response, ApiError> {
 }
 
 /// `GET /v1/issuers/{name}`.
-pub(crate) async fn get(app: ServerApp, Path(name): Path<String>) -> Result<Response, ApiError> {
+pub(crate) async fn get(app: ServerApp, Path(name): Path<String>) -> ApiResult {
     let view = read_latest_state(&app).await?;
     let issuer = find_issuer(&view, &name).ok_or_else(|| no_issuer(&name))?;
     Ok(json_response(&describe(&name, &issuer)))
 }
 
 /// `PUT /v1/issuers/{name}`.
-pub(crate) async fn put(
-    app: ServerApp,
-    Path(name): Path<String>,
-    request: Request,
-) -> Result<Response, ApiError> {
+pub(crate) async fn put(app: ServerApp, Path(name): Path<String>, request: Request) -> ApiResult {
     let invalid = |message: String| ApiError::new(ErrorCode::IssuerInvalid, message);
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     if !(1..=NAME_BYTES_MAX).contains(&name.len()) || !name.bytes().all(is_allowed) {
@@ -112,7 +107,7 @@ async fn check_keys(issuer: &Issuer, proxy: Option<&OutgoingProxy>) -> Result<()
 }
 
 /// `DELETE /v1/issuers/{name}`.
-pub(crate) async fn delete(app: ServerApp, Path(name): Path<String>) -> Result<Response, ApiError> {
+pub(crate) async fn delete(app: ServerApp, Path(name): Path<String>) -> ApiResult {
     let record = format!("{ISSUER_PREFIX}{name}");
     if !delete_record(&app, &record, ErrorCode::IssuerInvalid).await? {
         return Err(no_issuer(&name));

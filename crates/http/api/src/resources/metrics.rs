@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use http::{HeaderMap, header};
 use tidings_event::Index;
 use tidings_prometheus::{Exposition, MetricsFormat, label};
@@ -14,17 +14,15 @@ use crate::access::caller::Caller;
 use crate::app::App;
 use crate::backend::Backend;
 use crate::backend::timeline::{PeersStatus, Timeline, TimelineStatus};
-use crate::error::ApiError;
-use crate::resources::counters;
-use crate::resources::inboxes;
-use crate::resources::webhooks;
+use crate::error::ApiResult;
+use crate::resources::{counters, inboxes, webhooks};
 
 /// `GET /v1/metrics`.
 pub(crate) async fn metrics(
     State(app): State<Arc<App>>,
     caller: Caller,
     headers: HeaderMap,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let accept = headers.get_all(header::ACCEPT).iter();
     let format = MetricsFormat::accepted(accept.filter_map(|value| value.to_str().ok()));
     let mut text = Exposition::new(format);

@@ -1,7 +1,6 @@
 //! `/v1/policies`: named sets of permissions.
 
 use axum::extract::{Path, Request};
-use axum::response::Response;
 use http::StatusCode;
 use serde_json::Value;
 use tidings_access::{
@@ -13,7 +12,7 @@ use tidings_timeline::StateView;
 use tracing::info;
 
 use crate::app::{App, ServerApp};
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::handling::freshness::read_latest_state;
 use crate::handling::propose::{delete_record, write_record};
 use crate::handling::request_body::read_body;
@@ -22,7 +21,7 @@ use crate::protocol::response::json_response;
 const NAME_BYTES_MAX: usize = 64;
 
 /// `GET /v1/policies`.
-pub(crate) async fn list(app: ServerApp) -> Result<Response, ApiError> {
+pub(crate) async fn list(app: ServerApp) -> ApiResult {
     let view = read_latest_state(&app).await?;
     let policies = view.records(POLICY_PREFIX).map(|(name, _)| {
         let name = &name[POLICY_PREFIX.len()..];
@@ -38,18 +37,14 @@ pub(crate) async fn list(app: ServerApp) -> Result<Response, ApiError> {
 }
 
 /// `GET /v1/policies/{name}`.
-pub(crate) async fn get(app: ServerApp, Path(name): Path<String>) -> Result<Response, ApiError> {
+pub(crate) async fn get(app: ServerApp, Path(name): Path<String>) -> ApiResult {
     let view = read_latest_state(&app).await?;
     let policy = find_policy(&view, &name).ok_or_else(|| no_policy(&name))?;
     Ok(json_response(&PolicyInfo::new(name, &policy)))
 }
 
 /// `PUT /v1/policies/{name}`.
-pub(crate) async fn put(
-    app: ServerApp,
-    Path(name): Path<String>,
-    request: Request,
-) -> Result<Response, ApiError> {
+pub(crate) async fn put(app: ServerApp, Path(name): Path<String>, request: Request) -> ApiResult {
     let invalid = |message: String| ApiError::new(ErrorCode::PolicyInvalid, message);
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     if !(1..=NAME_BYTES_MAX).contains(&name.len()) || !name.bytes().all(is_allowed) {
@@ -101,7 +96,7 @@ pub(crate) fn unguarded_warning(app: &App) -> Option<String> {
 }
 
 /// `DELETE /v1/policies/{name}`.
-pub(crate) async fn delete(app: ServerApp, Path(name): Path<String>) -> Result<Response, ApiError> {
+pub(crate) async fn delete(app: ServerApp, Path(name): Path<String>) -> ApiResult {
     if is_built_in(&name) {
         return Err(ApiError::new(
             ErrorCode::PolicyInvalid,
@@ -119,7 +114,7 @@ pub(crate) async fn delete(app: ServerApp, Path(name): Path<String>) -> Result<R
 ///
 /// # Errors
 /// 400 for the first one that does not exist.
-pub(crate) fn check_policies(view: &StateView, policies: &[String]) -> Result<(), ApiError> {
+pub(crate) fn check_policies(view: &StateView, policies: &[String]) -> ApiResult<()> {
     match policies
         .iter()
         .find(|name| find_policy(view, name).is_none())

@@ -1,13 +1,12 @@
 //! `GET /v1/events/{index}/reporters`: the nodes that reported an event.
 
 use axum::extract::{Path, RawQuery};
-use axum::response::Response;
 use tidings_api_types::ErrorCode;
 use tidings_api_types::reporters::{Reporter, Reporters};
 use tidings_event::Index;
 
 use crate::app::ServerApp;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::handling::freshness::read_state;
 use crate::protocol::response::json_response;
 
@@ -16,7 +15,7 @@ pub(crate) async fn get(
     app: ServerApp,
     Path(index): Path<String>,
     RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let view = read_state(&app, query.as_deref()).await?;
     let index: u64 = index.parse().map_err(|_| {
         ApiError::new(

@@ -12,7 +12,7 @@ use tracing::info;
 
 use crate::app::ServerApp;
 use crate::backend::timeline::{ServerChange, ServerChangeFailure, ServerStatus};
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::json_response;
 
@@ -57,29 +57,23 @@ pub(crate) fn millis(time: Duration) -> u64 {
 }
 
 /// `POST /v1/servers/{name}/promote`.
-pub(crate) async fn promote(
-    app: ServerApp,
-    Path(name): Path<String>,
-) -> Result<Response, ApiError> {
+pub(crate) async fn promote(app: ServerApp, Path(name): Path<String>) -> ApiResult {
     change(&app, ServerChange::Promote(check_name(name)?)).await
 }
 
 /// `DELETE /v1/servers/{name}`.
-pub(crate) async fn remove(app: ServerApp, Path(name): Path<String>) -> Result<Response, ApiError> {
+pub(crate) async fn remove(app: ServerApp, Path(name): Path<String>) -> ApiResult {
     change(&app, ServerChange::Remove(check_name(name)?)).await
 }
 
 /// `POST /v1/servers/transfer-leader`.
-pub(crate) async fn transfer_leader(
-    app: ServerApp,
-    RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+pub(crate) async fn transfer_leader(app: ServerApp, RawQuery(query): RawQuery) -> ApiResult {
     let query = QueryParameters::parse(query.as_deref());
     let to = query.get("to").map(|name| check_name(name.to_owned()));
     change(&app, ServerChange::TransferLeader(to.transpose()?)).await
 }
 
-fn check_name(name: String) -> Result<String, ApiError> {
+fn check_name(name: String) -> ApiResult<String> {
     if name.len() > NAME_BYTES_MAX {
         return Err(ApiError::new(
             ErrorCode::ServerInvalid,
@@ -91,7 +85,7 @@ fn check_name(name: String) -> Result<String, ApiError> {
     Ok(name)
 }
 
-async fn change(app: &ServerApp, change: ServerChange) -> Result<Response, ApiError> {
+async fn change(app: &ServerApp, change: ServerChange) -> ApiResult {
     app.timeline
         .change_servers(change.clone())
         .await

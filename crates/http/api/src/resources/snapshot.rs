@@ -11,8 +11,6 @@
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use tidings_api_types::ErrorCode;
-use tidings_error_chain::error_chain;
 
 use axum::body::Body;
 use axum::extract::RawQuery;
@@ -21,7 +19,9 @@ use bytes::{Bytes, BytesMut};
 use futures_util::stream;
 use http::{HeaderValue, header};
 use http_body_util::BodyExt;
+use tidings_api_types::ErrorCode;
 use tidings_api_types::cluster::snapshot::{Restored, Snapshot};
+use tidings_error_chain::error_chain;
 use tidings_raft::{RestoreScope, SaveHistory, SnapshotFileError};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::task::JoinHandle;
@@ -31,7 +31,7 @@ use tracing::{info, warn};
 
 use crate::app::permits::SNAPSHOT_SAVES_MAX;
 use crate::app::{App, ServerApp};
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::handling::freshness::{Freshness, with_index_headers};
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::json_text_response;
@@ -50,12 +50,12 @@ const REJECTED_WAIT_MAX: Duration = Duration::from_secs(5);
 /// A snapshot that is being saved.
 struct Saving {
     pipe: DuplexStream,
-    task: JoinHandle<Result<(), ApiError>>,
+    task: JoinHandle<ApiResult<()>>,
 }
 
 impl Saving {
     /// The next piece; `None` after the last.
-    async fn next(&mut self) -> Result<Option<Bytes>, ApiError> {
+    async fn next(&mut self) -> ApiResult<Option<Bytes>> {
         let mut piece = BytesMut::with_capacity(PIECE_BYTES);
         // Reading from an in-memory pipe cannot fail.
         if self.pipe.read_buf(&mut piece).await.unwrap_or(0) > 0 {
@@ -69,7 +69,7 @@ impl Saving {
 }
 
 /// `GET /v1/snapshot`.
-pub(crate) async fn save(app: ServerApp, RawQuery(query): RawQuery) -> Result<Response, ApiError> {
+pub(crate) async fn save(app: ServerApp, RawQuery(query): RawQuery) -> ApiResult {
     let query = QueryParameters::parse(query.as_deref());
     let freshness = Freshness::parse(&query)?;
     let history = match query.first("history") {
@@ -129,11 +129,7 @@ pub(crate) async fn save(app: ServerApp, RawQuery(query): RawQuery) -> Result<Re
 }
 
 /// `POST /v1/snapshot`.
-pub(crate) async fn restore(
-    app: ServerApp,
-    RawQuery(query): RawQuery,
-    body: Body,
-) -> Result<Response, ApiError> {
+pub(crate) async fn restore(app: ServerApp, RawQuery(query): RawQuery, body: Body) -> ApiResult {
     let query = QueryParameters::parse(query.as_deref());
     let scope = match query.first("any_timeline") {
         None | Some("false") => RestoreScope::OwnTimeline,
@@ -210,7 +206,7 @@ fn describe(restored: tidings_raft::Restored) -> Restored {
 
 /// Copies the request body to the pipe. If the restore rejects the snapshot, it closes the pipe. Then this discards more
 /// of the body for a while, so that the client can read the error.
-async fn receive(app: &App, mut body: Body, writer: &mut DuplexStream) -> Result<(), ApiError> {
+async fn receive(app: &App, mut body: Body, writer: &mut DuplexStream) -> ApiResult<()> {
     let mut deadline = Instant::now() + TRANSFER_TIME_MAX;
     let pause = app.config.publish.body_pause;
     // Bytes that were discarded since the restore has rejected the snapshot.

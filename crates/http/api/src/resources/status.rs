@@ -16,19 +16,15 @@ use crate::app::App;
 use crate::backend::Backend;
 use crate::backend::timeline::Timeline;
 use crate::backend::upstream::Upstream;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::protocol::response::json_response;
-use crate::resources::servers;
-use crate::resources::webhooks;
+use crate::resources::{servers, webhooks};
 
 /// `Role` of a relay in `/v1/status`. A server has its Raft role.
 const RELAY_ROLE: &str = "agent";
 
 /// `GET /v1/status`.
-pub(crate) async fn status(
-    State(app): State<Arc<App>>,
-    caller: Caller,
-) -> Result<Response, ApiError> {
+pub(crate) async fn status(State(app): State<Arc<App>>, caller: Caller) -> ApiResult {
     if !caller.has_right(Right::Agents, Level::Read) {
         let not_ready = app.backend.not_ready();
         return Ok(json_response(&describe_briefly(&app, not_ready.as_deref())));
@@ -96,7 +92,7 @@ fn describe_relay(app: &App, upstream: &dyn Upstream) -> AgentStatus {
     status
 }
 
-async fn describe_server(app: &App, server: &dyn Timeline) -> Result<AgentStatus, ApiError> {
+async fn describe_server(app: &App, server: &dyn Timeline) -> ApiResult<AgentStatus> {
     let view = server.state();
     let webhooks = webhooks::metrics::status_section(Arc::clone(&view)).await?;
     let timeline = server.status();
@@ -176,7 +172,7 @@ pub(crate) async fn ready(State(app): State<Arc<App>>) -> Response {
 }
 
 /// `GET /v1/openapi.json`.
-pub(crate) async fn description(State(app): State<Arc<App>>) -> Result<Response, ApiError> {
+pub(crate) async fn description(State(app): State<Arc<App>>) -> ApiResult {
     let mut description: serde_json::Value = serde_json::from_str(OPENAPI_DOCUMENT)
         .map_err(|error| ApiError::internal(format!("the OpenAPI document is invalid: {error}")))?;
     description["info"]["version"] = Value::from(app.config.version.as_str());

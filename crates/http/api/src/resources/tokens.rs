@@ -22,7 +22,7 @@ use crate::access::caller::{Caller, Identity};
 use crate::access::checked_caller::{CheckedCaller, UNGUARDED_PARAMETER};
 use crate::access::denial_check::depends_on_state;
 use crate::app::ServerApp;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::handling::freshness::read_latest_state;
 use crate::handling::propose::{delete_record, write_record};
 use crate::handling::request_body::{read_body, read_json};
@@ -48,7 +48,7 @@ pub(crate) async fn own(caller: Caller) -> Response {
 }
 
 /// `GET /v1/tokens`.
-pub(crate) async fn list(app: ServerApp) -> Result<Response, ApiError> {
+pub(crate) async fn list(app: ServerApp) -> ApiResult {
     let view = read_latest_state(&app).await?;
     let now = Timestamp::from(SystemTime::now());
     let tokens = view.records(TOKEN_PREFIX).filter_map(|(name, _)| {
@@ -61,10 +61,7 @@ pub(crate) async fn list(app: ServerApp) -> Result<Response, ApiError> {
 }
 
 /// `GET /v1/tokens/{accessor}`.
-pub(crate) async fn get(
-    app: ServerApp,
-    Path(accessor): Path<String>,
-) -> Result<Response, ApiError> {
+pub(crate) async fn get(app: ServerApp, Path(accessor): Path<String>) -> ApiResult {
     let view = read_latest_state(&app).await?;
     let token = find(&view, &accessor)?;
     let now = Timestamp::from(SystemTime::now());
@@ -72,7 +69,7 @@ pub(crate) async fn get(
 }
 
 /// `POST /v1/tokens`. Only this response has the secret.
-pub(crate) async fn create(app: ServerApp, request: Request) -> Result<Response, ApiError> {
+pub(crate) async fn create(app: ServerApp, request: Request) -> ApiResult {
     let invalid = |message: String| ApiError::new(ErrorCode::TokenInvalid, message);
     let request: TokenRequest = read_json(&app, request, ErrorCode::TokenInvalid).await?;
     if request.name.len() > NAME_BYTES_MAX || request.name.contains(char::is_control) {
@@ -120,10 +117,7 @@ pub(crate) async fn create(app: ServerApp, request: Request) -> Result<Response,
 }
 
 /// `DELETE /v1/tokens/{accessor}`.
-pub(crate) async fn revoke(
-    app: ServerApp,
-    Path(accessor): Path<String>,
-) -> Result<Response, ApiError> {
+pub(crate) async fn revoke(app: ServerApp, Path(accessor): Path<String>) -> ApiResult {
     let name = token_record(&accessor);
     if !delete_record(&app, &name, ErrorCode::TokenInvalid).await? {
         return Err(no_token(&accessor));
@@ -133,7 +127,7 @@ pub(crate) async fn revoke(
 }
 
 /// `POST /v1/tokens/check`, for relays: the body is the token of a client. The response is `null` if it is invalid.
-pub(crate) async fn check(app: ServerApp, request: Request) -> Result<Response, ApiError> {
+pub(crate) async fn check(app: ServerApp, request: Request) -> ApiResult {
     let query = QueryParameters::parse(request.uri().query());
     if query.flag(UNGUARDED_PARAMETER) == Ok(true) && !app.authorizer.requires_token() {
         let unlimited = CheckedCaller::from(&Identity::unlimited());
@@ -156,7 +150,7 @@ pub(crate) async fn check(app: ServerApp, request: Request) -> Result<Response, 
     }
 }
 
-fn expiry(now: Timestamp, ttl: &str) -> Result<Timestamp, ApiError> {
+fn expiry(now: Timestamp, ttl: &str) -> ApiResult<Timestamp> {
     let micros = ttl.parse::<GoDuration>().ok();
     let micros = micros.and_then(|ttl| i64::try_from(ttl.0.as_micros()).ok());
     let expires = micros
@@ -170,7 +164,7 @@ fn expiry(now: Timestamp, ttl: &str) -> Result<Timestamp, ApiError> {
     })
 }
 
-fn find(view: &StateView, accessor: &str) -> Result<Token, ApiError> {
+fn find(view: &StateView, accessor: &str) -> ApiResult<Token> {
     Token::find(view, accessor).ok_or_else(|| no_token(accessor))
 }
 

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::{Path, RawQuery, State};
-use axum::response::Response;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
@@ -22,7 +21,7 @@ use crate::access::caller::Caller;
 use crate::app::App;
 use crate::backend::pool::{FireFailure, Pool, PoolEvent, RecordEvent};
 use crate::backend::timeline::CommandResult;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::handling::blocking_query::BlockingQuery;
 use crate::handling::request_body::read_body;
 use crate::metrics::GaugeGuard;
@@ -64,7 +63,7 @@ pub(crate) async fn fire(
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
     body: Body,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     if !may(&caller, Permission::Publish, &name) {
         return Err(ApiError::permission_denied());
     }
@@ -122,7 +121,7 @@ pub(crate) async fn list(
     State(app): State<Arc<App>>,
     caller: Caller,
     RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let pool = require_pool(&app)?;
     let query = QueryParameters::parse(query.as_deref());
     let name = query.get("name");
@@ -170,7 +169,7 @@ fn index_of(event: &PoolEvent) -> u64 {
 }
 
 /// The agent's pool, or an error if it belongs to none.
-pub(crate) fn require_pool(app: &App) -> Result<&Arc<dyn Pool>, ApiError> {
+pub(crate) fn require_pool(app: &App) -> ApiResult<&Arc<dyn Pool>> {
     app.pool.as_ref().ok_or_else(|| {
         ApiError::new(ErrorCode::NoPool,
             "this agent does not belong to a pool: set serf.bind (flag --gossip) to an address, or ask another agent",
@@ -179,7 +178,7 @@ pub(crate) fn require_pool(app: &App) -> Result<&Arc<dyn Pool>, ApiError> {
 }
 
 /// Keeps the fields in the order that Consul sends.
-fn respond(value: &impl Serialize) -> Result<Response, ApiError> {
+fn respond(value: &impl Serialize) -> ApiResult {
     let mut body = serde_json::to_vec(value)
         .map_err(|error| ApiError::internal(format!("cannot serialize an event: {error}")))?;
     body.push(b'\n');

@@ -18,7 +18,7 @@ use crate::access::denial_check::{check_has_state, depends_on_state};
 use crate::access::jwt_callers::explain_refusal;
 use crate::app::App;
 use crate::backend::Backend;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::handling::request_body::read_body;
 
 /// Authorizes the requests of one server.
@@ -112,7 +112,7 @@ impl Authorization {
     }
 
     /// Finds the owner of a bearer token.
-    async fn identify(&self, presented: &[u8]) -> Result<Arc<Identity>, ApiError> {
+    async fn identify(&self, presented: &[u8]) -> ApiResult<Arc<Identity>> {
         match &self.app.backend {
             Backend::Server(timeline) => self.app.identify(&**timeline, presented).await,
             Backend::Relay(upstream) => {
@@ -128,7 +128,7 @@ impl Authorization {
         &self,
         action: Option<Action>,
         parts: &Parts,
-    ) -> Result<Option<Arc<Identity>>, ApiError> {
+    ) -> ApiResult<Option<Arc<Identity>>> {
         let applies = matches!(self.app.backend, Backend::Relay(_))
             && !self.app.authorizer.requires_token()
             && !matches!(action, Some(Action::ReadHealth | Action::ReadPage));
@@ -223,7 +223,7 @@ async fn identify_application(
     app: &App,
     token: &AppToken<'_>,
     presented: &[u8],
-) -> Result<Arc<Identity>, ApiError> {
+) -> ApiResult<Arc<Identity>> {
     let timeline = match &app.backend {
         Backend::Server(timeline) => timeline,
         Backend::Relay(upstream) => {
@@ -246,7 +246,7 @@ async fn verify_request(
     token: &AppToken<'_>,
     parts: &Parts,
     body: &mut Body,
-) -> Result<(), ApiError> {
+) -> ApiResult<()> {
     let whole = std::mem::take(body);
     let whole = read_body(app, whole, app.config.publish.body_bytes).await?;
     *body = Body::from(Bytes::copy_from_slice(&whole));

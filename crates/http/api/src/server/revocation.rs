@@ -27,7 +27,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::access::caller::{Caller, Revocation};
 use crate::app::App;
 use crate::backend::Backend;
-use crate::error::ApiError;
+use crate::error::ApiResult;
 use crate::protocol::response::Endless;
 use crate::resources::publish::is_line_stream;
 
@@ -42,7 +42,7 @@ pub(crate) async fn until_revoked<F: Future<Output = Response>>(
     caller: &Caller,
     mut request: Request,
     execute: impl FnOnce(Request) -> F,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let is_watched = caller.is_revocable() && !is_line_stream(&request);
     let is_read = request.method().is_safe();
     if is_watched && !request.body().is_end_stream() {

@@ -24,7 +24,7 @@ use crate::app::App;
 use crate::app::inboxes::relay::RELAYED_PATH;
 use crate::backend::Backend;
 use crate::backend::upstream::Upstream;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::handling::forward::{forward, forward_streaming};
 use crate::handling::request_body::with_decoded_body;
 use crate::protocol::cors;
@@ -306,7 +306,7 @@ impl Gate {
     }
 
     /// Applies the limits on what one caller may send per second.
-    fn limit_rate(&self, caller: &Caller, parts: &Parts, body: Body) -> Result<Body, ApiError> {
+    fn limit_rate(&self, caller: &Caller, parts: &Parts, body: Body) -> ApiResult<Body> {
         let (limits, http) = (&self.app.limits_by_address, &self.app.config.http);
         if !LimitsByAddress::are_rates_limited(http) {
             return Ok(body);

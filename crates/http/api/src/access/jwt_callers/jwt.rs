@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use tidings_event::Timestamp;
 
-use crate::error::{ApiError, excerpt};
+use crate::error::{ApiError, ApiResult, excerpt};
 
 /// How far the clock of an issuer may be ahead, in seconds. `exp` has no tolerance: access ends at that time.
 const CLOCK_SKEW_S: f64 = 60.0;
@@ -40,7 +40,7 @@ impl<'a> Jwt<'a> {
     /// # Errors
     /// 403 if no issuer could make the token valid. The message has the reason, which the sender can read in the
     /// token anyway.
-    pub(super) fn parse(text: &'a [u8], now: Timestamp) -> Result<Option<Jwt<'a>>, ApiError> {
+    pub(super) fn parse(text: &'a [u8], now: Timestamp) -> ApiResult<Option<Jwt<'a>>> {
         let Some((signed, signature, header, claims)) = split(text) else {
             return Ok(None);
         };

@@ -27,11 +27,12 @@ use tidings_timeline::{RecordKind, StateView};
 
 use crate::access::caller::Identity;
 use crate::backend::timeline::Timeline;
-use crate::error::{ApiError, excerpt};
+use crate::error::{ApiError, ApiResult, excerpt};
 use issuer_keys::IssuerKeys;
-pub(crate) use issuer_keys::{KeysError, read_keys};
 use jwt::Jwt;
 use key_set::PublicKey;
+
+pub(crate) use issuer_keys::{KeysError, read_keys};
 pub(crate) use key_set::{KeySet, SUPPORTED_KEYS};
 
 /// Tokens that are remembered. Those of running requests and streams always are.
@@ -93,7 +94,7 @@ impl JwtCallers {
         timeline: &dyn Timeline,
         presented: &[u8],
         now: Timestamp,
-    ) -> Result<Arc<Identity>, ApiError> {
+    ) -> ApiResult<Arc<Identity>> {
         let hash: [u8; 32] = Sha256::digest(presented).into();
         let issuers: Vec<Arc<KnownIssuer>> = {
             let (known, _) = self.current(timeline);
@@ -158,7 +159,7 @@ pub(crate) fn explain_refusal(error: ApiError, presented: &[u8], now: Timestamp)
 fn candidates<'a>(
     issuers: &'a [Arc<KnownIssuer>],
     token: &Jwt<'_>,
-) -> Result<Vec<&'a KnownIssuer>, ApiError> {
+) -> ApiResult<Vec<&'a KnownIssuer>> {
     let (mut candidates, mut reasons) = (Vec::new(), Vec::new());
     for issuer in issuers {
         match issuer.policies(&token.claims) {
@@ -182,7 +183,7 @@ fn candidates<'a>(
 async fn find_signer<'a>(
     candidates: &[&'a KnownIssuer],
     token: &Jwt<'_>,
-) -> Result<(&'a KnownIssuer, PublicKey), ApiError> {
+) -> ApiResult<(&'a KnownIssuer, PublicKey)> {
     let signer = |issuer: &'a KnownIssuer| {
         let keys = issuer.keys.current();
         keys.signer_of(token).map(|key| (issuer, key.clone()))
@@ -310,7 +311,7 @@ impl Known {
         name: &str,
         key: PublicKey,
         token: Jwt<'_>,
-    ) -> Result<Arc<Identity>, ApiError> {
+    ) -> ApiResult<Arc<Identity>> {
         if let Some(caller) = self.callers.get(&hash) {
             return Ok(Arc::clone(&caller.identity));
         }

@@ -28,7 +28,7 @@ use tracing::debug;
 
 use crate::app::permits::BlockingWork;
 use crate::backend::Backend;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use relay::RelayInboxes;
 use spool::{DeliverySpool, Destination};
 use store::{INLINE_BYTES_MAX, Mapped, Store, lacks_leader};
@@ -185,7 +185,7 @@ impl Inboxes {
     ///
     /// # Errors
     /// 503 if it cannot confirm that.
-    pub(crate) async fn catch_up(&self) -> Result<(), ApiError> {
+    pub(crate) async fn catch_up(&self) -> ApiResult<()> {
         match &self.destination {
             Destination::Store(store) => store.catch_up().await,
             Destination::Servers(relay) => relay.catch_up().await,
@@ -200,7 +200,7 @@ impl Inboxes {
         &self,
         inbox: &KnownInbox,
         delivery: &Delivery,
-    ) -> Result<DeliveryAccepted, ApiError> {
+    ) -> ApiResult<DeliveryAccepted> {
         // An alert's resolution must not overtake its firing in the spool.
         let must_queue = |active: &ActiveInbox| {
             active.has_state && self.outbox().is_some_and(|it| it.status().transactions > 0)
@@ -226,7 +226,7 @@ impl Inboxes {
         &self,
         inbox: &Arc<Verifier>,
         delivery: &Delivery,
-    ) -> Result<DeliveryAccepted, ApiError> {
+    ) -> ApiResult<DeliveryAccepted> {
         let spool = self.spool.as_ref().ok_or_else(ApiError::stopping)?;
         spool.check_room_for_refusals(inbox).await?;
         let encode = {
@@ -234,7 +234,7 @@ impl Inboxes {
             move || serde_json::to_vec(&delivery.encode(&inbox.name, &inbox.id))
         };
         let line = self.run_by_size(delivery.body.len(), encode).await?;
-        let line = line.map_err(|error| ApiError::internal(error.to_string()))?;
+        let line = line.map_err(ApiError::internal)?;
         let id = delivery.id.to_string();
         if let Some(accepted) = spool.submit(&id, line.into()).await? {
             return Ok(accepted);
@@ -254,10 +254,10 @@ impl Inboxes {
         &self,
         bytes: usize,
         job: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, ApiError> {
+    ) -> ApiResult<T> {
         match bytes <= INLINE_BYTES_MAX {
             true => Ok(job()),
-            false => (self.work.run(job).await).map_err(|it| ApiError::internal(it.to_string())),
+            false => (self.work.run(job).await).map_err(ApiError::internal),
         }
     }
 
@@ -322,7 +322,7 @@ pub(crate) async fn store_with_leader(
     inbox: &ActiveInbox,
     delivery: &Delivery,
     mapped: &Mapped,
-) -> Result<DeliveryAccepted, ApiError> {
+) -> ApiResult<DeliveryAccepted> {
     let leader_wait = LeaderWait::start();
     loop {
         match store.store(inbox, delivery, mapped).await {

@@ -25,7 +25,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, warn};
 
 use crate::backend::upstream::{ForwardRequest, ForwardResponse, Upstream};
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 
 /// Where relays get the keys.
 pub(crate) const KEYS_PATH: &str = "/v1/inbox-relay/keys";
@@ -112,7 +112,7 @@ impl RelayInboxes {
     ///
     /// # Errors
     /// 503 if no server sends them.
-    pub(super) async fn catch_up(&self) -> Result<(), ApiError> {
+    pub(super) async fn catch_up(&self) -> ApiResult<()> {
         match timeout(CONFIRM_WAIT_MAX, self.next_fetch()).await {
             Ok(true) => Ok(()),
             _ => Err(ApiError::unavailable(
@@ -152,7 +152,7 @@ impl RelayInboxes {
         }
     }
 
-    async fn fetch(&self) -> Result<(), ApiError> {
+    async fn fetch(&self) -> ApiResult<()> {
         let version = self
             .version
             .read()
@@ -197,7 +197,7 @@ impl RelayInboxes {
     }
 
     /// Sends lines of the spool to a server, and returns the result of each.
-    pub(super) async fn send(&self, lines: &[Bytes]) -> Result<Vec<RelayedResult>, ApiError> {
+    pub(super) async fn send(&self, lines: &[Bytes]) -> ApiResult<Vec<RelayedResult>> {
         let body = [&b"{\"Accepted\":["[..], &lines.join(&b','), b"]}"].concat();
         self.post(body.into()).await
     }
@@ -218,7 +218,7 @@ impl RelayInboxes {
         }
     }
 
-    async fn post(&self, body: Bytes) -> Result<Vec<RelayedResult>, ApiError> {
+    async fn post(&self, body: Bytes) -> ApiResult<Vec<RelayedResult>> {
         let json = HeaderValue::from_static("application/json");
         let headers = HeaderMap::from_iter([(header::CONTENT_TYPE, json)]);
         let target = RELAYED_PATH.to_owned();
@@ -241,7 +241,7 @@ impl RelayInboxes {
     }
 }
 
-async fn read_response<T: DeserializeOwned>(response: ForwardResponse) -> Result<T, ApiError> {
+async fn read_response<T: DeserializeOwned>(response: ForwardResponse) -> ApiResult<T> {
     let status = response.status;
     let unreadable = |error: &dyn std::fmt::Display| {
         let message = format!("cannot read a server's response with the status {status}: {error}");

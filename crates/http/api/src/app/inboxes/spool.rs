@@ -29,7 +29,7 @@ use tokio::sync::{OnceCell, mpsc};
 
 use super::relay::RelayInboxes;
 use super::store::Store;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 
 /// Deliveries that are stored together, and their size. The last one may exceed it.
 const BATCH_MAX: usize = 256;
@@ -151,7 +151,7 @@ impl DeliverySpool {
 
     /// # Errors
     /// 503 if the file of refused deliveries is full, and this inbox has added to it.
-    pub(super) async fn check_room_for_refusals(&self, inbox: &Verifier) -> Result<(), ApiError> {
+    pub(super) async fn check_room_for_refusals(&self, inbox: &Verifier) -> ApiResult<()> {
         if !lock(&self.connector.refused_inboxes).contains(&inbox.id) {
             return Ok(());
         }
@@ -173,7 +173,7 @@ impl DeliverySpool {
         &self,
         id: &str,
         line: Bytes,
-    ) -> Result<Option<DeliveryAccepted>, ApiError> {
+    ) -> ApiResult<Option<DeliveryAccepted>> {
         let unwritten = |reason: String| {
             let message =
                 format!("this agent cannot store the delivery ({reason}): send it again later");
@@ -198,7 +198,7 @@ impl DeliverySpool {
 }
 
 impl Connector {
-    async fn store(&self, lines: &[Bytes]) -> Result<VecDeque<Answer>, ApiError> {
+    async fn store(&self, lines: &[Bytes]) -> ApiResult<VecDeque<Answer>> {
         let results: Vec<RelayedResult> = match &self.destination {
             Destination::Servers(relay) => relay.send(lines).await?,
             Destination::Store(store) => {
@@ -234,7 +234,7 @@ impl Connector {
 }
 
 /// The result of a delivery, as a server sends it to a relay.
-pub(crate) fn relayed_result(result: Result<DeliveryAccepted, ApiError>) -> RelayedResult {
+pub(crate) fn relayed_result(result: ApiResult<DeliveryAccepted>) -> RelayedResult {
     RelayedResult {
         error: result.as_ref().err().map(|it| (*it.details).clone()),
         accepted: result.ok(),

@@ -23,7 +23,7 @@ use ulid::Ulid;
 use crate::access::denial_check::DenialCheck;
 use crate::app::permits::BlockingWork;
 use crate::backend::timeline::{CommandResult, ProposeFailure, Timeline};
-use crate::error::{ApiError, excerpt};
+use crate::error::{ApiError, ApiResult, excerpt};
 
 /// A larger body is verified and mapped on another thread, so that other requests do not wait for it.
 pub(crate) const INLINE_BYTES_MAX: usize = 64 << 10;
@@ -106,7 +106,7 @@ impl Store {
     }
 
     /// Waits until the state has every acknowledged change.
-    pub(crate) async fn catch_up(&self) -> Result<(), ApiError> {
+    pub(crate) async fn catch_up(&self) -> ApiResult<()> {
         let caught_up = self.barrier.is_outdated(&*self.timeline, 0).await;
         caught_up
             .map(drop)
@@ -150,7 +150,7 @@ impl Store {
         inbox: &ActiveInbox,
         delivery: &Delivery,
         mapped: &Mapped,
-    ) -> Result<DeliveryAccepted, ApiError> {
+    ) -> ApiResult<DeliveryAccepted> {
         let published = match mapped {
             Ok(events) => self.publish(inbox, delivery, events).await?,
             Err(reason) => Err(reason.clone()),
@@ -176,7 +176,7 @@ impl Store {
         inbox: &ActiveInbox,
         delivery: &Delivery,
         events: &[MappedEvent],
-    ) -> Result<Result<InboxDelivery, String>, ApiError> {
+    ) -> ApiResult<Result<InboxDelivery, String>> {
         let failed = |failure: DeliveryFailure| Ok(Err(error_chain(&failure)));
         let mut publication = Publication::new(inbox, delivery, events);
         let mut stamper = self.stamper().with_publisher(inbox.stored.owner.as_str());
@@ -209,7 +209,7 @@ impl Store {
         inbox: &ActiveInbox,
         delivery: &Delivery,
         reason: &str,
-    ) -> Result<InboxDelivery, ApiError> {
+    ) -> ApiResult<InboxDelivery> {
         let (name, id) = (&inbox.stored.name, &inbox.stored.id);
         let report = delivery.report(DeliveryResult::Failed, reason);
         let groups = failed::commands_to_store(&self.timeline.state(), id, delivery, &report);
@@ -235,7 +235,7 @@ impl Store {
         self: &Arc<Self>,
         accepted: Vec<AcceptedDelivery>,
         may_deliver: impl Fn(&ActiveInbox) -> bool + Send,
-    ) -> Result<Vec<Result<DeliveryAccepted, ApiError>>, ApiError> {
+    ) -> ApiResult<Vec<ApiResult<DeliveryAccepted>>> {
         self.catch_up().await?;
         let decoded = self.work.run(move || {
             let decode = |it: AcceptedDelivery| (Delivery::decode(&it), it.inbox, it.inbox_id);
@@ -311,20 +311,18 @@ impl Store {
     }
 
     /// Expires alerts, and removes the records of inboxes that no longer exist.
-    pub(crate) async fn sweep(&self) -> Result<(), ApiError> {
+    pub(crate) async fn sweep(&self) -> ApiResult<()> {
         self.catch_up().await?;
         let (view, mut stamper, limits) = (self.timeline.state(), self.stamper(), self.limits());
         let groups = self
             .work
             .run(move || commands_to_sweep(&view, now(), &mut stamper, &limits));
-        let groups = groups
-            .await
-            .map_err(|error| ApiError::internal(error.to_string()))?;
+        let groups = groups.await.map_err(ApiError::internal)?;
         self.change_records(groups).await
     }
 
     /// Proposes groups one after another. A record that another request has changed or removed first is no error.
-    pub(crate) async fn change_records(&self, groups: Vec<CommandGroup>) -> Result<(), ApiError> {
+    pub(crate) async fn change_records(&self, groups: Vec<CommandGroup>) -> ApiResult<()> {
         for group in groups {
             for outcome in self.propose(group).await? {
                 if let Outcome::Rejected(rejection) = outcome
@@ -338,7 +336,7 @@ impl Store {
     }
 
     /// Proposes a group once.
-    async fn propose(&self, group: CommandGroup) -> Result<Vec<Outcome>, ApiError> {
+    async fn propose(&self, group: CommandGroup) -> ApiResult<Vec<Outcome>> {
         if group.is_empty() {
             return Ok(Vec::new());
         }

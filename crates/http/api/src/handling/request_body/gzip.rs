@@ -19,7 +19,7 @@ use tidings_api_types::ErrorCode;
 use tokio::task::coop::poll_proceed;
 
 use crate::app::App;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::metrics::BufferedBytes;
 
 /// Memory of a decoder: its window, its tables and its buffers.
@@ -136,7 +136,7 @@ struct GzipBody {
 
 impl GzipBody {
     /// Decompresses a part of the input. Without input, it checks that the data is complete.
-    fn step(&mut self) -> Result<Vec<u8>, ApiError> {
+    fn step(&mut self) -> ApiResult<Vec<u8>> {
         if !self.buffered.try_set(DECODER_BYTES, self.buffered_max) {
             return Err(ApiError::bodies_overloaded());
         }

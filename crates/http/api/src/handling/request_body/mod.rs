@@ -12,8 +12,9 @@ use tidings_api_types::ErrorCode;
 use tokio::time::{Instant, timeout_at};
 
 use crate::app::App;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::metrics::BufferedBytes;
+
 pub(crate) use gzip::{
     decode_error, invalid_gzip, is_gzip, unsupported_encoding, with_decoded_body,
 };
@@ -40,7 +41,7 @@ pub(crate) async fn read_json<T: DeserializeOwned>(
     app: &App,
     request: Request,
     invalid: ErrorCode,
-) -> Result<T, ApiError> {
+) -> ApiResult<T> {
     let body = read_body(app, request.into_body(), app.config.publish.body_bytes).await?;
     serde_json::from_slice(&body).map_err(|error| ApiError::new(invalid, error.to_string()))
 }
@@ -50,11 +51,7 @@ pub(crate) async fn read_json<T: DeserializeOwned>(
 /// # Errors
 /// 413 beyond `limit`, 408 if nothing arrives for `body_pause` or the body is incomplete after
 /// `body_timeout`, 503 if all requests together buffer too much, 400 if the client disconnects.
-pub(crate) async fn read_body(
-    app: &App,
-    body: Body,
-    limit: usize,
-) -> Result<RequestBody, ApiError> {
+pub(crate) async fn read_body(app: &App, body: Body, limit: usize) -> ApiResult<RequestBody> {
     let mut buffered = BufferedBytes::new(&app.metrics);
     let count = |received| count_buffered(app, &mut buffered, received);
     let bytes = read_counted(app, body, limit, count).await?;
@@ -72,7 +69,7 @@ pub(crate) fn count_buffered(
     app: &App,
     buffered: &mut BufferedBytes,
     bytes: usize,
-) -> Result<(), ApiError> {
+) -> ApiResult<()> {
     if !buffered.try_set(bytes, app.config.publish.buffered_bytes) {
         app.metrics.publish_overloaded.increment();
         return Err(ApiError::bodies_overloaded());
@@ -85,8 +82,8 @@ pub(crate) async fn read_counted(
     app: &App,
     mut body: Body,
     limit: usize,
-    mut count: impl FnMut(usize) -> Result<(), ApiError>,
-) -> Result<Bytes, ApiError> {
+    mut count: impl FnMut(usize) -> ApiResult<()>,
+) -> ApiResult<Bytes> {
     let config = &app.config.publish;
     let deadline = Instant::now() + config.body_timeout;
     if body.size_hint().lower() > limit as u64 {

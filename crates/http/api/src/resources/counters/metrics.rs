@@ -11,7 +11,7 @@ use super::source::report;
 use crate::access::caller::Caller;
 use crate::app::App;
 use crate::backend::timeline::Timeline;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 
 /// Appends the metrics of events and counters. Thousands of series take long enough to delay other requests, so another
 /// thread formats them.
@@ -23,7 +23,7 @@ pub(crate) async fn render_metrics(
     timeline: &Arc<dyn Timeline>,
     caller: Caller,
     mut text: Exposition,
-) -> Result<Exposition, ApiError> {
+) -> ApiResult<Exposition> {
     let report = report(app, timeline).await;
     let render = tokio::task::spawn_blocking(move || {
         append_events(&report, &caller, &mut text);

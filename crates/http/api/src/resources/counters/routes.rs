@@ -3,7 +3,6 @@
 use std::time::SystemTime;
 
 use axum::extract::{Path, RawQuery, Request};
-use axum::response::Response;
 use tidings_api_types::counters::{Counter, CounterGroup, CounterList, CounterNumbers};
 use tidings_api_types::{Done, ErrorCode};
 use tidings_counters::{
@@ -17,7 +16,7 @@ use super::access::is_readable;
 use super::source::report;
 use crate::access::caller::Caller;
 use crate::app::ServerApp;
-use crate::error::{ApiError, excerpt};
+use crate::error::{ApiError, ApiResult, excerpt};
 use crate::handling::freshness::{read_latest_state, read_state};
 use crate::handling::propose::compare_and_set;
 use crate::handling::request_body::read_json;
@@ -25,11 +24,7 @@ use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::json_response;
 
 /// `GET /v1/counters`.
-pub(crate) async fn list(
-    app: ServerApp,
-    caller: Caller,
-    RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+pub(crate) async fn list(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
     read_state(&app, query.as_deref()).await?;
     let counters = visible_counters(&app, &caller).await?;
     let counters = counters.iter().map(|it| describe(it, &caller)).collect();
@@ -42,7 +37,7 @@ pub(crate) async fn get(
     caller: Caller,
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     read_state(&app, query.as_deref()).await?;
     respond_with_groups(&app, &caller, &name).await
 }
@@ -54,7 +49,7 @@ pub(crate) async fn put(
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
     request: Request,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let is_new_only = QueryParameters::parse(query.as_deref()).strict_flag(
         "new",
         ErrorCode::NewInvalid,
@@ -108,11 +103,7 @@ pub(crate) async fn put(
 }
 
 /// `DELETE /v1/counters/{name}`.
-pub(crate) async fn delete(
-    app: ServerApp,
-    caller: Caller,
-    Path(name): Path<String>,
-) -> Result<Response, ApiError> {
+pub(crate) async fn delete(app: ServerApp, caller: Caller, Path(name): Path<String>) -> ApiResult {
     let view = read_latest_state(&app).await?;
     let counter =
         StoredCounter::find(&view, &name).filter(|it| caller.may_manage(it.creator.as_ref()));
@@ -123,7 +114,7 @@ pub(crate) async fn delete(
 }
 
 /// Applies commands, of which the last changes the counter's record.
-async fn change(app: &ServerApp, group: CommandGroup) -> Result<(), ApiError> {
+async fn change(app: &ServerApp, group: CommandGroup) -> ApiResult<()> {
     match compare_and_set(app, group, "a counter").await? {
         true => Ok(()),
         false => Err(ApiError::new(
@@ -133,10 +124,7 @@ async fn change(app: &ServerApp, group: CommandGroup) -> Result<(), ApiError> {
     }
 }
 
-async fn visible_counters(
-    app: &ServerApp,
-    caller: &Caller,
-) -> Result<Vec<CounterReport>, ApiError> {
+async fn visible_counters(app: &ServerApp, caller: &Caller) -> ApiResult<Vec<CounterReport>> {
     let report = report(app, &app.timeline).await;
     if !report.has_begun {
         return Err(ApiError::unavailable(
@@ -149,11 +137,7 @@ async fn visible_counters(
     Ok(counters)
 }
 
-async fn respond_with_groups(
-    app: &ServerApp,
-    caller: &Caller,
-    name: &str,
-) -> Result<Response, ApiError> {
+async fn respond_with_groups(app: &ServerApp, caller: &Caller, name: &str) -> ApiResult {
     let counters = visible_counters(app, caller).await?;
     let counter = counters.iter().find(|it| it.stored.name == name);
     let counter = counter.ok_or_else(|| no_counter(name))?;

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::State;
-use axum::response::Response;
 use bytes::BytesMut;
 use data_encoding::HEXLOWER;
 use serde_json::json;
@@ -18,7 +17,7 @@ use tidings_gluster::GlusterEvent;
 use crate::access::caller::Caller;
 use crate::app::App;
 use crate::backend::pool::PoolMember;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::handling::request_body::read_body;
 use crate::protocol::response::{json_response, json_text_response};
 use crate::resources::gluster::event::gluster_event;
@@ -32,7 +31,7 @@ const SOURCE: &str = "gluster";
 const ID_HASH_BYTES: usize = 16;
 
 /// `GET /v1/peers`: the members of the pool, in the format of GlusterD2.
-pub(crate) async fn peers(State(app): State<Arc<App>>) -> Result<Response, ApiError> {
+pub(crate) async fn peers(State(app): State<Arc<App>>) -> ApiResult {
     let members = require_pool(&app)?.members().await;
     let peers: Vec<Peer> = members.into_iter().map(peer).collect();
     Ok(json_response(&peers))
@@ -41,7 +40,7 @@ pub(crate) async fn peers(State(app): State<Arc<App>>) -> Result<Response, ApiEr
 /// `GET /v1/health/gluster`: the parts of the status that tell whether this agent stores GlusterFS events.
 ///
 /// It needs no token, because a relay with a token of its own neither knows the servers' token nor should receive it.
-pub(crate) async fn health(State(app): State<Arc<App>>) -> Result<Response, ApiError> {
+pub(crate) async fn health(State(app): State<Arc<App>>) -> ApiResult {
     let mut sources = app.status_sources.iter();
     let source = sources.find(|source| source.name() == "Gluster");
     let section = source.map(|source| serde_json::from_value(source.status_section()));
@@ -69,11 +68,7 @@ fn peer(member: PoolMember) -> Peer {
 ///
 /// GlusterFS servers may send a message to several agents, and their messages have no ID. So the event's ID is
 /// derived from the message, and repeated messages become one event.
-pub(crate) async fn listen(
-    State(app): State<Arc<App>>,
-    caller: Caller,
-    body: Body,
-) -> Result<Response, ApiError> {
+pub(crate) async fn listen(State(app): State<Arc<App>>, caller: Caller, body: Body) -> ApiResult {
     let body = read_body(&app, body, app.config.publish.body_bytes).await?;
     if body.trim_ascii().is_empty() {
         // glusterfs: peer_eventsapi.py node_webhook_test

@@ -3,7 +3,6 @@
 use std::borrow::Cow;
 
 use axum::extract::{RawQuery, Request};
-use axum::response::Response;
 use http::HeaderValue;
 use serde_json::json;
 use serde_json::value::to_raw_value;
@@ -17,7 +16,7 @@ use tracing::info;
 use crate::access::caller::Caller;
 use crate::app::{App, ServerApp};
 use crate::backend::timeline::CommandResult;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::handling::freshness::{read_latest_state, read_state};
 use crate::handling::propose::{compare_and_set, propose};
 use crate::handling::request_body::read_json;
@@ -40,11 +39,7 @@ const TOPIC: &str = "Gluster";
 const ALL_EVENTS: &str = "*";
 
 /// `GET /v1/gluster/settings`.
-pub(crate) async fn get(
-    app: ServerApp,
-    caller: Caller,
-    RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+pub(crate) async fn get(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
     // Relays apply the settings, whatever else their tokens permit.
     if !caller.has_right(Right::Servers, Level::Read)
         && !caller.has_right(Right::Agents, Level::Write)
@@ -62,11 +57,7 @@ pub(crate) async fn get(
 }
 
 /// `PUT /v1/gluster/settings`.
-pub(crate) async fn put(
-    app: ServerApp,
-    caller: Caller,
-    request: Request,
-) -> Result<Response, ApiError> {
+pub(crate) async fn put(app: ServerApp, caller: Caller, request: Request) -> ApiResult {
     let invalid = |message| ApiError::new(ErrorCode::GlusterSettingsInvalid, message);
     let change: SettingsChange =
         read_json(&app, request, ErrorCode::GlusterSettingsInvalid).await?;
@@ -89,7 +80,7 @@ pub(crate) async fn put(
 }
 
 /// The settings and the version of their record; version 0 if there is no record.
-fn read_settings(view: &StateView) -> Result<(u64, Settings), ApiError> {
+fn read_settings(view: &StateView) -> ApiResult<(u64, Settings)> {
     let Some(record) = view.record(GLUSTER_SETTINGS) else {
         return Ok((0, Settings::default()));
     };
@@ -102,7 +93,7 @@ fn read_settings(view: &StateView) -> Result<(u64, Settings), ApiError> {
 }
 
 /// Writes the settings if their record still has this version; returns whether it did.
-async fn write(app: &App, version: u64, settings: &Settings) -> Result<bool, ApiError> {
+async fn write(app: &App, version: u64, settings: &Settings) -> ApiResult<bool> {
     let change = RecordChange {
         name: GLUSTER_SETTINGS,
         cas: Some(version),
@@ -125,9 +116,9 @@ async fn publish_change(
     caller: &Caller,
     change: &SettingsChange,
     settings: &Settings,
-) -> Result<(), ApiError> {
-    let payload = to_raw_value(&json!({ "Disabled": settings.disabled }))
-        .map_err(|error| ApiError::internal(error.to_string()))?;
+) -> ApiResult<()> {
+    let payload =
+        to_raw_value(&json!({ "Disabled": settings.disabled })).map_err(ApiError::internal)?;
     let event = |r#type: &'static str, key: String| NewEvent {
         topic: TOPIC.into(),
         r#type: r#type.into(),
@@ -164,11 +155,11 @@ async fn publish_change(
     }
 }
 
-fn to_json(settings: &Settings) -> Result<Vec<u8>, ApiError> {
-    serde_json::to_vec(settings).map_err(|error| ApiError::internal(error.to_string()))
+fn to_json(settings: &Settings) -> ApiResult<Vec<u8>> {
+    serde_json::to_vec(settings).map_err(ApiError::internal)
 }
 
-fn respond(settings: &Settings) -> Result<Response, ApiError> {
+fn respond(settings: &Settings) -> ApiResult {
     let mut body = to_json(settings)?;
     body.push(b'\n');
     Ok(json_text_response(body))

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use axum::extract::RawQuery;
-use axum::response::Response;
 use tidings_api_types::ErrorCode;
 use tidings_api_types::cluster::history_chain::{ChainLink, ChainPart, HistoryHead};
 use tidings_event::Index;
@@ -12,7 +11,7 @@ use tidings_timeline::{CommandGroup, StateView};
 use tokio::time::{Instant, sleep};
 
 use crate::app::ServerApp;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::handling::freshness::read_latest_state;
 use crate::handling::propose::propose;
 use crate::protocol::query_parameters::QueryParameters;
@@ -26,13 +25,13 @@ const CHAIN_WAIT_MAX: Duration = Duration::from_secs(30);
 const CHAIN_POLL: Duration = Duration::from_millis(50);
 
 /// `GET /v1/history/head`.
-pub(crate) async fn head(app: ServerApp) -> Result<Response, ApiError> {
+pub(crate) async fn head(app: ServerApp) -> ApiResult {
     let state = app.state();
     respond(&state, &chain(&state)?)
 }
 
 /// `POST /v1/history/head`: seals the newest segment, so that the head covers everything until now.
-pub(crate) async fn seal(app: ServerApp) -> Result<Response, ApiError> {
+pub(crate) async fn seal(app: ServerApp) -> ApiResult {
     let state = read_latest_state(&app).await?;
     let newest = state.index;
     let covered =
@@ -62,7 +61,7 @@ pub(crate) async fn seal(app: ServerApp) -> Result<Response, ApiError> {
 }
 
 /// `GET /v1/history/chain`.
-pub(crate) async fn links(app: ServerApp, RawQuery(query): RawQuery) -> Result<Response, ApiError> {
+pub(crate) async fn links(app: ServerApp, RawQuery(query): RawQuery) -> ApiResult {
     let query = QueryParameters::parse(query.as_deref());
     let from = match query.get("from").map(str::parse::<u64>) {
         None => 0,
@@ -91,7 +90,7 @@ pub(crate) async fn links(app: ServerApp, RawQuery(query): RawQuery) -> Result<R
     Ok(response)
 }
 
-fn chain(state: &StateView) -> Result<HistoryChain, ApiError> {
+fn chain(state: &StateView) -> ApiResult<HistoryChain> {
     HistoryChain::of(state).ok_or_else(not_sealed)
 }
 
@@ -102,7 +101,7 @@ fn not_sealed() -> ApiError {
     )
 }
 
-fn respond(state: &StateView, chain: &HistoryChain) -> Result<Response, ApiError> {
+fn respond(state: &StateView, chain: &HistoryChain) -> ApiResult {
     let head = chain.head();
     let mut response = json_response(&HistoryHead {
         timeline: state.timeline.map(|timeline| timeline.to_string()),

@@ -5,7 +5,6 @@ use std::ops::Range;
 use std::str::FromStr;
 
 use axum::extract::RawQuery;
-use axum::response::Response;
 use serde_json::Value;
 use tidings_api_types::ErrorCode;
 use tidings_event::{GroupField, Index};
@@ -17,15 +16,11 @@ use super::questions::ask;
 use super::searched::{begin_object, find_notice, respond};
 use crate::access::caller::Caller;
 use crate::app::ServerApp;
-use crate::error::{ApiError, excerpt};
+use crate::error::{ApiError, ApiResult, excerpt};
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::time_parameters::parse_time;
 
-pub(crate) async fn count(
-    app: ServerApp,
-    caller: Caller,
-    RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+pub(crate) async fn count(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
     let query = QueryParameters::parse(query.as_deref());
     let grouping = Grouping {
         by: parse_fields(&query)?,
@@ -58,7 +53,7 @@ pub(crate) async fn count(
     Ok(respond(&app, app.permits.list_body(json.await?)?))
 }
 
-fn parse_steps(query: &QueryParameters<'_>) -> Result<Option<Steps>, ApiError> {
+fn parse_steps(query: &QueryParameters<'_>) -> ApiResult<Option<Steps>> {
     let origin = parse_time(query, "origin")?.unwrap_or_default();
     let Some(text) = query.get("step") else {
         return Ok(None);
@@ -78,9 +73,7 @@ fn parse_steps(query: &QueryParameters<'_>) -> Result<Option<Steps>, ApiError> {
 }
 
 /// Parses `after` and `before`. Returns the former, and the frames between them.
-pub(super) fn parse_frames(
-    query: &QueryParameters<'_>,
-) -> Result<(Option<u64>, Range<Index>), ApiError> {
+pub(super) fn parse_frames(query: &QueryParameters<'_>) -> ApiResult<(Option<u64>, Range<Index>)> {
     let expected = "an index: use since and until for times";
     let index = |name| parse_number::<u64>(query, name, ErrorCode::MomentInvalid, expected);
     let (after, before) = (index("after")?, index("before")?);
@@ -93,7 +86,7 @@ fn parse_number<T: FromStr>(
     name: &str,
     code: ErrorCode,
     expected: &str,
-) -> Result<Option<T>, ApiError> {
+) -> ApiResult<Option<T>> {
     let parse = |text: &str| {
         let invalid =
             |_| ApiError::new(code, format!("{name}={} is not {expected}", excerpt(text)));

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use axum::extract::RawQuery;
-use axum::response::Response;
 use tidings_api_types::ErrorCode;
 use tidings_event::DEFAULT_NAMESPACE;
 use tidings_history::{DiffError, DiffQuestion, MomentError, Past};
@@ -12,17 +11,13 @@ use super::parameters::{parse_object, parse_timeout};
 use super::questions::ask;
 use crate::access::caller::Caller;
 use crate::app::ServerApp;
-use crate::error::{ApiError, excerpt};
+use crate::error::{ApiError, ApiResult, excerpt};
 use crate::protocol::moment_parameters::{history_too_short, moment_error, parse_moment};
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::{json_text_response, set_no_store, set_timeline_header};
 
 /// `GET /v1/history/diff`.
-pub(crate) async fn diff(
-    app: ServerApp,
-    caller: Caller,
-    RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+pub(crate) async fn diff(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
     let query = QueryParameters::parse(query.as_deref());
     let question = parse_question(&query, &caller)?;
     let time_max = parse_timeout(&query)?;
@@ -40,7 +35,7 @@ pub(crate) async fn diff(
     Ok(response)
 }
 
-fn parse_question(query: &QueryParameters<'_>, caller: &Caller) -> Result<DiffQuestion, ApiError> {
+fn parse_question(query: &QueryParameters<'_>, caller: &Caller) -> ApiResult<DiffQuestion> {
     let grants = Arc::clone(caller.grants());
     let (topic, key) = parse_object(query)?;
     let namespace = query.get("namespace").unwrap_or(DEFAULT_NAMESPACE);

@@ -11,7 +11,6 @@
 use std::sync::Arc;
 
 use axum::extract::RawQuery;
-use axum::response::Response;
 use data_encoding::HEXLOWER;
 use sha2::{Digest as _, Sha256};
 use tidings_api_types::ErrorCode;
@@ -19,9 +18,8 @@ use tidings_api_types::cluster::digests::{DamagedFrame, DigestInput, Digests, Ra
 use tidings_event::{DigestFilter, Index};
 use tidings_timeline::{HistoryError, HistoryReader};
 
-use crate::app::ServerApp;
-use crate::app::permits;
-use crate::error::ApiError;
+use crate::app::{ServerApp, permits};
+use crate::error::{ApiError, ApiResult};
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::{json_response, set_timeline_header};
 
@@ -50,10 +48,7 @@ struct DigestRequest {
 }
 
 /// `GET /v1/history/digests`.
-pub(crate) async fn digests(
-    app: ServerApp,
-    RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+pub(crate) async fn digests(app: ServerApp, RawQuery(query): RawQuery) -> ApiResult {
     let Ok(permit) = Arc::clone(&app.permits.digests).try_acquire_owned() else {
         return Err(ApiError::overloaded(format!(
             "{} comparisons of the history are running, which is the limit: try again later",
@@ -99,7 +94,7 @@ impl DigestRequest {
         query: &QueryParameters<'_>,
         oldest: Index,
         newest: Index,
-    ) -> Result<DigestRequest, ApiError> {
+    ) -> ApiResult<DigestRequest> {
         let number = |name: &str, code| match query.get(name) {
             None => Ok(None),
             Some(text) => match text.parse::<u64>() {

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::RawQuery;
-use axum::response::Response;
 use serde::Serialize;
 use tidings_api_types::ErrorCode;
 use tidings_api_types::history::Link;
@@ -17,7 +16,7 @@ use super::questions::ask;
 use super::searched::respond_with;
 use crate::access::caller::Caller;
 use crate::app::ServerApp;
-use crate::error::{ApiError, excerpt};
+use crate::error::{ApiError, ApiResult, excerpt};
 use crate::protocol::moment_parameters::moment_error;
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::time_parameters::parse_time_range;
@@ -39,11 +38,7 @@ struct EventName {
 }
 
 /// `GET /v1/history/event`.
-pub(crate) async fn event(
-    app: ServerApp,
-    caller: Caller,
-    RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+pub(crate) async fn event(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
     let query = QueryParameters::parse(query.as_deref());
     let name = EventName::parse(&query)?;
     let links = app.config.links.clone();
@@ -73,7 +68,7 @@ pub(crate) async fn changes(
     app: ServerApp,
     caller: Caller,
     RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let query = QueryParameters::parse(query.as_deref());
     let (name, window) = (EventName::parse(&query)?, parse_window(&query)?);
     let count_max = parse_count(
@@ -91,11 +86,7 @@ pub(crate) async fn changes(
 }
 
 /// `GET /v1/history/object`.
-pub(crate) async fn object(
-    app: ServerApp,
-    caller: Caller,
-    RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+pub(crate) async fn object(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
     let query = QueryParameters::parse(query.as_deref());
     let (topic, key) = parse_object(&query)?;
     let namespace = query.get("namespace").unwrap_or(DEFAULT_NAMESPACE);
@@ -125,11 +116,7 @@ pub(crate) async fn object(
 }
 
 /// `GET /v1/history/spans`.
-pub(crate) async fn spans(
-    app: ServerApp,
-    caller: Caller,
-    RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+pub(crate) async fn spans(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
     let query = QueryParameters::parse(query.as_deref());
     let lanes_max = parse_lanes_max(&query)?;
     let question = parse_question(&query, &app, &caller).await?;
@@ -144,8 +131,8 @@ async fn explain<T: Serialize + Send + 'static>(
     app: &ServerApp,
     caller: &Caller,
     query: &QueryParameters<'_>,
-    question: impl FnOnce(&Explainer<'_>) -> Result<T, ApiError> + Send + 'static,
-) -> Result<Response, ApiError> {
+    question: impl FnOnce(&Explainer<'_>) -> ApiResult<T> + Send + 'static,
+) -> ApiResult {
     let (view, rules, grants) = (app.state(), app.rules(), Arc::clone(caller.grants()));
     let answer = ask(app, parse_timeout(query)?, move |past, limit| {
         question(&Explainer {
@@ -159,7 +146,7 @@ async fn explain<T: Serialize + Send + 'static>(
     respond_with(app, &answer.await?)
 }
 
-fn parse_lanes_max(query: &QueryParameters<'_>) -> Result<usize, ApiError> {
+fn parse_lanes_max(query: &QueryParameters<'_>) -> ApiResult<usize> {
     parse_count(
         query,
         "limit",
@@ -169,7 +156,7 @@ fn parse_lanes_max(query: &QueryParameters<'_>) -> Result<usize, ApiError> {
     )
 }
 
-fn parse_window(query: &QueryParameters<'_>) -> Result<Duration, ApiError> {
+fn parse_window(query: &QueryParameters<'_>) -> ApiResult<Duration> {
     let Some(text) = query.get("window") else {
         return Ok(WINDOW_DEFAULT);
     };
@@ -185,7 +172,7 @@ fn parse_window(query: &QueryParameters<'_>) -> Result<Duration, ApiError> {
 }
 
 impl EventName {
-    fn parse(query: &QueryParameters<'_>) -> Result<EventName, ApiError> {
+    fn parse(query: &QueryParameters<'_>) -> ApiResult<EventName> {
         let index = query.get("index").and_then(|text| text.parse().ok());
         let index = index.ok_or_else(|| {
             ApiError::new(
@@ -200,7 +187,7 @@ impl EventName {
     }
 
     /// Blocks.
-    fn find(&self, explainer: &Explainer<'_>) -> Result<StoredEvent, ApiError> {
+    fn find(&self, explainer: &Explainer<'_>) -> ApiResult<StoredEvent> {
         let found = explainer.find_event(self.index, self.id.as_deref());
         found.map_err(|it| moment_error(it, explainer.past))?.ok_or_else(|| {
             let history = explainer.past.history();

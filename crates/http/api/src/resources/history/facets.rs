@@ -1,7 +1,6 @@
 //! `GET /v1/history/facets`: the most frequent values of several fields.
 
 use axum::extract::RawQuery;
-use axum::response::Response;
 use tidings_api_types::ErrorCode;
 use tidings_api_types::history::{Facet, FacetValue, Facets};
 use tidings_event::GroupField;
@@ -13,18 +12,14 @@ use super::questions::ask;
 use super::searched::respond_with;
 use crate::access::caller::Caller;
 use crate::app::ServerApp;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::protocol::query_parameters::QueryParameters;
 
 /// Default and maximum number of values of a field.
 const TOP_DEFAULT: usize = 10;
 const TOP_MAX: usize = 1_000;
 
-pub(crate) async fn facets(
-    app: ServerApp,
-    caller: Caller,
-    RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+pub(crate) async fn facets(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
     let query = QueryParameters::parse(query.as_deref());
     let fields = parse_fields(&query)?;
     if fields.is_empty() {

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use axum::extract::RawQuery;
-use axum::response::Response;
 use tidings_api_types::ErrorCode;
 use tidings_event::{Index, Rules, Timestamp};
 use tidings_history::{Order, Page, Past, first_frame_at};
@@ -14,7 +13,7 @@ use super::questions::ask;
 use super::searched::{begin_object, find_notice, respond};
 use crate::access::caller::Caller;
 use crate::app::ServerApp;
-use crate::error::{ApiError, excerpt};
+use crate::error::{ApiError, ApiResult, excerpt};
 use crate::handling::filter_parameters::wants_summaries;
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::time_parameters::parse_time;
@@ -34,11 +33,7 @@ enum Position {
     Time(Timestamp),
 }
 
-pub(crate) async fn page(
-    app: ServerApp,
-    caller: Caller,
-    RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+pub(crate) async fn page(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
     let query = QueryParameters::parse(query.as_deref());
     let (before, after) = (
         Position::parse(&query, "before")?,
@@ -82,7 +77,7 @@ pub(crate) async fn page(
     Ok(respond(&app, json.await?))
 }
 
-fn parse_limit(query: &QueryParameters<'_>) -> Result<usize, ApiError> {
+fn parse_limit(query: &QueryParameters<'_>) -> ApiResult<usize> {
     let Some(text) = query.get("limit") else {
         return Ok(FRAMES_DEFAULT);
     };
@@ -111,7 +106,7 @@ fn push_frames(json: &mut Vec<u8>, lines: &[bytes::Bytes], rules: Option<&Rules>
 
 impl Position {
     /// Parses the index or time in the parameter `name`.
-    fn parse(query: &QueryParameters<'_>, name: &str) -> Result<Option<Position>, ApiError> {
+    fn parse(query: &QueryParameters<'_>, name: &str) -> ApiResult<Option<Position>> {
         let text = query.get(name).unwrap_or_default();
         if let Ok(index) = text.parse() {
             return Ok(Some(Position::Index(Index(index))));

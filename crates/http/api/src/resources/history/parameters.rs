@@ -9,7 +9,7 @@ use tidings_typed_time::parse_duration;
 
 use crate::access::caller::Caller;
 use crate::app::ServerApp;
-use crate::error::{ApiError, excerpt};
+use crate::error::{ApiError, ApiResult, excerpt};
 use crate::handling::filter_parameters::parse_filter;
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::time_parameters::parse_time_range;
@@ -26,7 +26,7 @@ pub(super) async fn parse_question(
     query: &QueryParameters<'_>,
     app: &ServerApp,
     caller: &Caller,
-) -> Result<Question, ApiError> {
+) -> ApiResult<Question> {
     let times = parse_time_range(query)?;
     Ok(Question {
         times,
@@ -35,7 +35,7 @@ pub(super) async fn parse_question(
 }
 
 /// Parses the parameter `timeout`: how long the server works on a question.
-pub(crate) fn parse_timeout(query: &QueryParameters<'_>) -> Result<Duration, ApiError> {
+pub(crate) fn parse_timeout(query: &QueryParameters<'_>) -> ApiResult<Duration> {
     let Some(text) = query.get("timeout") else {
         return Ok(TIMEOUT_DEFAULT);
     };
@@ -51,7 +51,7 @@ pub(crate) fn parse_timeout(query: &QueryParameters<'_>) -> Result<Duration, Api
 }
 
 /// Parses the parameter `by`.
-pub(super) fn parse_fields(query: &QueryParameters<'_>) -> Result<Vec<GroupField>, ApiError> {
+pub(super) fn parse_fields(query: &QueryParameters<'_>) -> ApiResult<Vec<GroupField>> {
     let invalid = |message: String| ApiError::new(ErrorCode::ByInvalid, message);
     let mut fields = Vec::new();
     for list in query.all("by") {
@@ -72,7 +72,7 @@ pub(super) fn parse_count(
     code: ErrorCode,
     default: usize,
     max: usize,
-) -> Result<usize, ApiError> {
+) -> ApiResult<usize> {
     let Some(text) = query.get(name) else {
         return Ok(default);
     };
@@ -84,9 +84,7 @@ pub(super) fn parse_count(
 }
 
 /// Parses the parameter `topic`, which names the topic and the key of one object.
-pub(super) fn parse_object<'a>(
-    query: &'a QueryParameters<'_>,
-) -> Result<(&'a str, &'a str), ApiError> {
+pub(super) fn parse_object<'a>(query: &'a QueryParameters<'_>) -> ApiResult<(&'a str, &'a str)> {
     let mut names = query.all("topic").map(|name| name.split_once(':'));
     match (names.next(), names.next()) {
         (Some(Some((topic, key))), None) if !matches!(topic, "" | "*") => Ok((topic, key)),

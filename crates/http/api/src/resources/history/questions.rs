@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 
 use super::question_reader::QuestionReader;
 use crate::app::ServerApp;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::handling::freshness::check_has_history;
 
 /// Ends a question when its handler is dropped, because the client has left.
@@ -25,8 +25,8 @@ impl Drop for CancelOnDrop {
 pub(crate) async fn ask<T: Send + 'static>(
     app: &ServerApp,
     time_max: Duration,
-    question: impl FnOnce(&Past, &Limit) -> Result<T, ApiError> + Send + 'static,
-) -> Result<T, ApiError> {
+    question: impl FnOnce(&Past, &Limit) -> ApiResult<T> + Send + 'static,
+) -> ApiResult<T> {
     check_has_history(app)?;
     let slot = app.question_slots.acquire(time_max).await?;
     let limit = Limit::new(time_max).on_own_thread();

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use axum::extract::RawQuery;
-use axum::response::Response;
 use serde_json::json;
 use tidings_api_types::ErrorCode;
 use tidings_api_types::history::HistoryRates;
@@ -17,7 +16,7 @@ use super::questions::ask;
 use super::searched::respond;
 use crate::access::caller::Caller;
 use crate::app::ServerApp;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::handling::filter_parameters::parse_filter;
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::time_parameters::parse_time;
@@ -29,11 +28,7 @@ const STEP_MICROS: i64 = 60_000_000;
 /// Topics that the response names. The empty name sums up the others.
 const TOPICS_MAX: usize = 32;
 
-pub(crate) async fn rates(
-    app: ServerApp,
-    caller: Caller,
-    RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+pub(crate) async fn rates(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
     let query = QueryParameters::parse(query.as_deref());
     let span = parse_span(&query, Timestamp::from(SystemTime::now()))?;
     let filter = parse_filter(&query, &app, &caller).await?;
@@ -52,7 +47,7 @@ pub(crate) async fn rates(
     Ok(respond(&app, format!("{rates}\n")))
 }
 
-fn parse_span(query: &QueryParameters<'_>, now: Timestamp) -> Result<RateSpan, ApiError> {
+fn parse_span(query: &QueryParameters<'_>, now: Timestamp) -> ApiResult<RateSpan> {
     let time = |name| parse_time(query, name).map(|time| time.map(Timestamp::as_unix_micros));
     let step = match query.get("step") {
         None => STEP_MICROS,

@@ -7,7 +7,7 @@ use tidings_history::{Limit, Past, Question, Searched};
 use tidings_timeline::HistoryError;
 
 use crate::app::ServerApp;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::protocol::response::{json_text_response, set_no_store, set_timeline_header};
 
 /// Why the filter could not be evaluated, if the search is complete and nothing has matched.
@@ -69,7 +69,7 @@ pub(super) fn respond(app: &ServerApp, json: impl Into<bytes::Bytes>) -> Respons
 }
 
 /// Like [`respond`], for an answer that is not yet encoded.
-pub(super) fn respond_with(app: &ServerApp, answer: &impl Serialize) -> Result<Response, ApiError> {
+pub(super) fn respond_with(app: &ServerApp, answer: &impl Serialize) -> ApiResult {
     let json = serde_json::to_string(answer)
         .map_err(|_| ApiError::internal("cannot encode the answer"))?;
     Ok(respond(app, app.permits.list_body(json + "\n")?))

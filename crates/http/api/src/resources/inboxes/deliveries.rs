@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::{Path, RawQuery, Request};
-use axum::response::Response;
 use serde_json::json;
 use tidings_access::Permission;
 use tidings_api_types::ErrorCode;
@@ -25,7 +24,7 @@ use crate::access::caller::Caller;
 use crate::app::ServerApp;
 use crate::app::inboxes::store::now;
 use crate::app::inboxes::store_with_leader;
-use crate::error::{ApiError, excerpt};
+use crate::error::{ApiError, ApiResult, excerpt};
 use crate::handling::freshness::{read_latest_state, read_state};
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::json_response;
@@ -41,7 +40,7 @@ pub(crate) async fn last(
     caller: Caller,
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let view = read_state(&app, query.as_deref()).await?;
     let deliveries = app
         .inboxes
@@ -56,7 +55,7 @@ pub(crate) async fn list_failed(
     caller: Caller,
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let view = read_state(&app, query.as_deref()).await?;
     let inbox = find(&app, &caller, &name)?;
     let ids = failed::ids(&view, &inbox.stored.id, "");
@@ -73,7 +72,7 @@ pub(crate) async fn get_failed(
     caller: Caller,
     Path((name, id)): Path<(String, String)>,
     RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let view = read_state(&app, query.as_deref()).await?;
     let inbox = find(&app, &caller, &name)?;
     let namespace = Some(inbox.stored.namespace.as_str());
@@ -101,7 +100,7 @@ pub(crate) async fn retry_failed(
     caller: Caller,
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let (began, view) = (Instant::now(), read_latest_state(&app).await?);
     let (store, inbox) = (store_of(&app)?, find(&app, &caller, &name)?);
     let ids = selected_ids(&view, &inbox, query.as_deref())?;
@@ -134,7 +133,7 @@ pub(crate) async fn drop_failed(
     caller: Caller,
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let view = read_latest_state(&app).await?;
     let inbox = find(&app, &caller, &name)?;
     let ids = selected_ids(&view, &inbox, query.as_deref())?;
@@ -149,7 +148,7 @@ fn selected_ids(
     view: &StateView,
     inbox: &ActiveInbox,
     query: Option<&str>,
-) -> Result<Vec<String>, ApiError> {
+) -> ApiResult<Vec<String>> {
     let (query, inbox_id) = (QueryParameters::parse(query), &inbox.stored.id);
     // An empty ID, as from an unset variable, must not select all.
     match query.first("id") {
@@ -176,7 +175,7 @@ pub(crate) async fn try_body(
     caller: Caller,
     Path(name): Path<String>,
     request: Request,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let trial: Trial = read_encoded(&app, request).await?;
     let view = read_latest_state(&app).await?;
     let mut inbox = find(&app, &caller, &name)?;

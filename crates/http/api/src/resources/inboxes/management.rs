@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use axum::extract::{Path, RawQuery, Request};
-use axum::response::Response;
 use http::{HeaderMap, Uri};
 use tidings_api_types::inboxes::{Inbox, InboxChange, InboxList};
 use tidings_api_types::webhooks::Secret;
@@ -20,7 +19,7 @@ use super::visible::{find, store_of};
 use crate::access::caller::Caller;
 use crate::app::ServerApp;
 use crate::app::inboxes::store::{no_inbox, now};
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::handling::freshness::{read_latest_state, read_state};
 use crate::handling::inbox_address::inbox_origin;
 use crate::handling::propose::compare_and_set;
@@ -37,7 +36,7 @@ pub(crate) async fn list(
     caller: Caller,
     uri: Uri,
     headers: HeaderMap,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let view = read_state(&app, uri.query()).await?;
     let (store, origin) = (
         Arc::clone(store_of(&app)?),
@@ -63,7 +62,7 @@ pub(crate) async fn get(
     Path(name): Path<String>,
     uri: Uri,
     headers: HeaderMap,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let view = read_state(&app, uri.query()).await?;
     let (inbox, origin) = (
         find(&app, &caller, &name)?,
@@ -81,7 +80,7 @@ pub(crate) async fn put(
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
     request: Request,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let query = QueryParameters::parse(query.as_deref());
     let is_new = query.strict_flag("new", ErrorCode::NewInvalid, "only adds an inbox")?;
     let exists = query.strict_flag("existing", ErrorCode::FlagInvalid, "only changes an inbox")?;
@@ -143,11 +142,7 @@ pub(crate) async fn put(
 }
 
 /// `DELETE /v1/inboxes/{name}`.
-pub(crate) async fn delete(
-    app: ServerApp,
-    caller: Caller,
-    Path(name): Path<String>,
-) -> Result<Response, ApiError> {
+pub(crate) async fn delete(app: ServerApp, caller: Caller, Path(name): Path<String>) -> ApiResult {
     read_latest_state(&app).await?;
     let change = RecordChange {
         name: &StoredInbox::record_name(&name),
@@ -169,7 +164,7 @@ pub(crate) async fn delete(
     Ok(json_response(&Done::default()))
 }
 
-async fn commit(app: &ServerApp, group: CommandGroup) -> Result<(), ApiError> {
+async fn commit(app: &ServerApp, group: CommandGroup) -> ApiResult<()> {
     let is_done = compare_and_set(app, group, "an inbox").await?;
     is_done.then_some(()).ok_or_else(|| {
         let message =

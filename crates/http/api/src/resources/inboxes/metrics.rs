@@ -8,13 +8,10 @@ use tidings_prometheus::{Exposition, label};
 
 use crate::app::inboxes::Inboxes;
 use crate::app::inboxes::spool::Destination;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 
 /// Appends the metrics of each inbox, and those of the spool. Counting failed deliveries can take milliseconds.
-pub(crate) async fn render(
-    inboxes: &Arc<Inboxes>,
-    mut text: Exposition,
-) -> Result<Exposition, ApiError> {
+pub(crate) async fn render(inboxes: &Arc<Inboxes>, mut text: Exposition) -> ApiResult<Exposition> {
     let inboxes = Arc::clone(inboxes);
     let rendered = tokio::task::spawn_blocking(move || {
         append(&inboxes, &mut text);

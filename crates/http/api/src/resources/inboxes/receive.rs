@@ -20,7 +20,7 @@ use crate::app::App;
 use crate::app::inboxes::KnownInbox;
 use crate::app::inboxes::store::{no_inbox, now};
 use crate::app::inboxes::unverified::Upload;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::handling::request_body::{
     count_buffered, invalid_gzip, is_gzip, read_counted, unsupported_encoding,
 };
@@ -94,7 +94,7 @@ fn accepted_response(accepted: &DeliveryAccepted) -> Response {
 }
 
 impl Reception<'_> {
-    async fn accept(&mut self, peer: Option<PeerAddress>) -> Result<DeliveryAccepted, ApiError> {
+    async fn accept(&mut self, peer: Option<PeerAddress>) -> ApiResult<DeliveryAccepted> {
         let app = self.app;
         if !app.inboxes.is_enabled() {
             let message =
@@ -127,7 +127,7 @@ impl Reception<'_> {
     }
 
     /// Fails unless the request is that of the inbox's sender.
-    async fn admit(&mut self, upload: &Upload<'_>) -> Result<(), ApiError> {
+    async fn admit(&mut self, upload: &Upload<'_>) -> ApiResult<()> {
         if self.authenticate(upload).await? {
             return Ok(());
         }
@@ -143,7 +143,7 @@ impl Reception<'_> {
     }
 
     /// Returns whether the inbox exists and the request is its sender's. Reads the body only for a signature.
-    async fn authenticate(&mut self, upload: &Upload<'_>) -> Result<bool, ApiError> {
+    async fn authenticate(&mut self, upload: &Upload<'_>) -> ApiResult<bool> {
         let found = self.app.inboxes.find(self.name).await;
         let verifier = found.as_ref().map(|it| Arc::clone(&it.verifier));
         let previous = std::mem::replace(&mut self.inbox, found);
@@ -180,10 +180,7 @@ impl Reception<'_> {
     }
 
     /// Reads the body unless it was read. `count` gets its size so far.
-    async fn read(
-        &mut self,
-        count: impl FnMut(usize) -> Result<(), ApiError>,
-    ) -> Result<(), ApiError> {
+    async fn read(&mut self, count: impl FnMut(usize) -> ApiResult<()>) -> ApiResult<()> {
         if let Some(body) = self.unread.take() {
             let body = read_counted(self.app, body, INBOX_BODY_BYTES_MAX, count).await;
             self.delivery.body = body.map_err(|error| match error.details.code {
@@ -195,7 +192,7 @@ impl Reception<'_> {
     }
 
     /// Replaces the body. It counts as buffered until the result is dropped.
-    async fn decompress(&mut self) -> Result<BufferedBytes, ApiError> {
+    async fn decompress(&mut self) -> ApiResult<BufferedBytes> {
         let compressed = self.delivery.body.clone();
         let decompressing = self.app.inboxes.work.run(move || {
             let mut body = Vec::new();

@@ -4,7 +4,6 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use axum::extract::{RawQuery, Request};
-use axum::response::Response;
 use data_encoding::HEXLOWER;
 use ring::digest::{SHA256, digest};
 use serde::de::DeserializeOwned;
@@ -20,7 +19,7 @@ use crate::access::caller::Caller;
 use crate::app::inboxes::spool::relayed_result;
 use crate::app::inboxes::store::now;
 use crate::app::{App, ServerApp};
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::handling::request_body::read_body;
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::{json_response, set_no_store};
@@ -34,11 +33,7 @@ fn may_relay(grants: &Grants, inbox: &ActiveInbox) -> bool {
 }
 
 /// `GET /v1/inbox-relay/keys`.
-pub(crate) async fn keys(
-    app: ServerApp,
-    caller: Caller,
-    RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+pub(crate) async fn keys(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
     let store = Arc::clone(store_of(&app)?);
     // A relay refuses a secret because of this response, so it must be current.
     store.catch_up().await?;
@@ -73,11 +68,7 @@ pub(crate) async fn keys(
 }
 
 /// `POST /v1/inbox-relay/deliveries`.
-pub(crate) async fn deliveries(
-    app: ServerApp,
-    caller: Caller,
-    request: Request,
-) -> Result<Response, ApiError> {
+pub(crate) async fn deliveries(app: ServerApp, caller: Caller, request: Request) -> ApiResult {
     let RelayedDeliveries { accepted, refused } = read_encoded(&app, request).await?;
     let (store, grants) = (store_of(&app)?, caller.grants());
     let results = store.store_accepted(accepted, |inbox| may_relay(grants, inbox));
@@ -103,7 +94,7 @@ pub(crate) async fn deliveries(
 pub(super) async fn read_encoded<T: DeserializeOwned + Send + 'static>(
     app: &App,
     request: Request,
-) -> Result<T, ApiError> {
+) -> ApiResult<T> {
     let body = read_body(app, request.into_body(), ENCODED_BYTES_MAX).await?;
     let parsing = (app.inboxes).run_by_size(body.len(), move || serde_json::from_slice(&body));
     (parsing.await?).map_err(|error| ApiError::new(ErrorCode::InboxInvalid, error.to_string()))

@@ -8,10 +8,10 @@ use crate::access::caller::Caller;
 use crate::app::ServerApp;
 use crate::app::inboxes::spool::Destination;
 use crate::app::inboxes::store::{Store, no_inbox};
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 
 /// The inboxes of a server.
-pub(super) fn store_of(app: &ServerApp) -> Result<&Arc<Store>, ApiError> {
+pub(super) fn store_of(app: &ServerApp) -> ApiResult<&Arc<Store>> {
     match &app.inboxes.destination {
         Destination::Store(store) => Ok(store),
         Destination::Servers(_) => Err(ApiError::internal("a relay stores no inboxes")),
@@ -19,11 +19,7 @@ pub(super) fn store_of(app: &ServerApp) -> Result<&Arc<Store>, ApiError> {
 }
 
 /// Finds an inbox. One of another team does not exist for the caller.
-pub(super) fn find(
-    app: &ServerApp,
-    caller: &Caller,
-    name: &str,
-) -> Result<Arc<ActiveInbox>, ApiError> {
+pub(super) fn find(app: &ServerApp, caller: &Caller, name: &str) -> ApiResult<Arc<ActiveInbox>> {
     let inbox = store_of(app)?.find(name);
     let inbox = inbox.filter(|it| caller.may_manage(it.stored.creator.as_ref()));
     inbox.ok_or_else(|| no_inbox(name))

@@ -4,7 +4,7 @@
 mod objects;
 
 use axum::extract::{MatchedPath, Path, RawQuery};
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use http::StatusCode;
 use tidings_api_types::ErrorCode;
 use tidings_api_types::nomad::{ENDPOINTS, Endpoint, NomadAgent};
@@ -12,7 +12,7 @@ use tidings_event::DEFAULT_NAMESPACE;
 
 use crate::access::caller::Caller;
 use crate::app::ServerApp;
-use crate::error::{ApiError, excerpt};
+use crate::error::{ApiError, ApiResult, excerpt};
 use crate::handling::blocking_query::BlockingQuery;
 use crate::handling::freshness::{Freshness, check_has_history, with_index_headers};
 use crate::protocol::query_parameters::QueryParameters;
@@ -21,7 +21,7 @@ use crate::resources::state::entries::visible_events;
 use objects::Selection;
 
 /// `GET /v1/agent/self`. Programs read the newest index from it, to skip older events.
-pub(crate) async fn agent(app: ServerApp) -> Result<Response, ApiError> {
+pub(crate) async fn agent(app: ServerApp) -> ApiResult {
     check_has_history(&app)?;
     let (node, region) = (&app.config.node_name, &app.config.region);
     let mut response = json_response(&NomadAgent::new(node, region, app.state().index));
@@ -36,7 +36,7 @@ pub(crate) async fn read(
     path: MatchedPath,
     id: Option<Path<String>>,
     RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let endpoint = ENDPOINTS.iter().find(|it| it.path == path.as_str());
     let endpoint = endpoint.ok_or_else(|| ApiError::internal("the path has no endpoint"))?;
     let query = QueryParameters::parse(query.as_deref());
@@ -88,10 +88,7 @@ pub(crate) async fn read(
 
 /// Returns the tag of the filter `Tags contains "…"`, which Traefik sends for services. Rejects the other parameters
 /// that would change Nomad's response.
-fn parse_filter(
-    endpoint: &Endpoint,
-    query: &QueryParameters<'_>,
-) -> Result<Option<String>, ApiError> {
+fn parse_filter(endpoint: &Endpoint, query: &QueryParameters<'_>) -> ApiResult<Option<String>> {
     let unsupported = |name: &str, value: &str| {
         ApiError::new(
             ErrorCode::ParameterUnsupported,

@@ -13,7 +13,7 @@ use tidings_api_types::nomad::{Endpoint, Form, Selector};
 use tidings_event::FrameView;
 use tidings_timeline::{Entry, EntryName, StateView};
 
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 
 /// Limit of a list, about 10,000 allocations. Most programs read no further pages, so a longer list is an error.
 const LIST_BYTES_MAX: usize = 48 << 20;
@@ -63,7 +63,7 @@ struct Service {
 
 impl Selection {
     /// The body of the response. `None` if it is one object, which does not exist.
-    pub(super) fn read(&self, view: &StateView) -> Result<Option<String>, ApiError> {
+    pub(super) fn read(&self, view: &StateView) -> ApiResult<Option<String>> {
         let mut entries = self.entries(view);
         if self.endpoint.topic != "Job" {
             entries.sort_by_key(|entry| entry.create_index);
@@ -134,7 +134,7 @@ impl Selection {
         object.starts_with('{').then(|| object.to_owned())
     }
 
-    fn list(&self, objects: impl Iterator<Item = String>) -> Result<String, ApiError> {
+    fn list(&self, objects: impl Iterator<Item = String>) -> ApiResult<String> {
         let mut list = String::from("[");
         for (at, object) in objects.enumerate() {
             if list.len() + object.len() > LIST_BYTES_MAX {

@@ -11,7 +11,7 @@ use super::json::publish_transaction;
 use super::published::Published;
 use crate::access::caller::Caller;
 use crate::app::App;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::handling::request_body::read_body;
 use crate::protocol::media_type::media_type;
 
@@ -21,17 +21,13 @@ const PREFIX: &str = "ce-";
 const REQUIRED: [&str; 4] = ["ce-id", "ce-source", "ce-specversion", "ce-type"];
 
 /// `application/cloudevents+json`: one CloudEvent in structured mode.
-pub(crate) async fn publish(app: &App, caller: &Caller, body: Body) -> Result<Published, ApiError> {
+pub(crate) async fn publish(app: &App, caller: &Caller, body: Body) -> ApiResult<Published> {
     let body = read_body(app, body, app.config.publish.body_bytes).await?;
     publish_one(app, caller, &body).await
 }
 
 /// `application/cloudevents-batch+json`: a list of CloudEvents, published as one transaction.
-pub(crate) async fn publish_batch(
-    app: &App,
-    caller: &Caller,
-    body: Body,
-) -> Result<Published, ApiError> {
+pub(crate) async fn publish_batch(app: &App, caller: &Caller, body: Body) -> ApiResult<Published> {
     let body = read_body(app, body, app.config.publish.body_bytes).await?;
     publish_transaction(app, caller, None, || {
         from_cloudevent_batch(&body, &app.config.limits)
@@ -53,12 +49,12 @@ pub(crate) async fn publish_binary(
     caller: &Caller,
     headers: &HeaderMap,
     body: Body,
-) -> Result<Published, ApiError> {
+) -> ApiResult<Published> {
     let body = read_body(app, body, app.config.publish.body_bytes).await?;
     publish_one(app, caller, &structured(headers, &body)?).await
 }
 
-async fn publish_one(app: &App, caller: &Caller, json: &[u8]) -> Result<Published, ApiError> {
+async fn publish_one(app: &App, caller: &Caller, json: &[u8]) -> ApiResult<Published> {
     publish_transaction(app, caller, None, || {
         from_cloudevent(json).map(|event| vec![event])
     })
@@ -66,7 +62,7 @@ async fn publish_one(app: &App, caller: &Caller, json: &[u8]) -> Result<Publishe
 }
 
 /// Converts a CloudEvent from binary mode to structured mode.
-fn structured(headers: &HeaderMap, body: &[u8]) -> Result<Vec<u8>, ApiError> {
+fn structured(headers: &HeaderMap, body: &[u8]) -> ApiResult<Vec<u8>> {
     let mut json = Vec::with_capacity(body.len() + 512);
     let mut push = |name: &str, value: &str| {
         json.push(if json.is_empty() { b'{' } else { b',' });

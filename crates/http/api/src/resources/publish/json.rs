@@ -7,7 +7,7 @@ use super::publisher::use_relayed_publisher;
 use super::transaction::push_transaction;
 use crate::access::caller::Caller;
 use crate::app::App;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::handling::propose::propose;
 use crate::handling::request_body::read_body;
 
@@ -17,7 +17,7 @@ pub(crate) async fn publish(
     caller: &Caller,
     sequence: Option<SequenceNumber>,
     body: Body,
-) -> Result<Published, ApiError> {
+) -> ApiResult<Published> {
     let body = read_body(app, body, app.config.publish.body_bytes).await?;
     let mut stamper = app.stamper_for(caller);
     if sequence.is_some() {
@@ -33,7 +33,7 @@ pub(crate) async fn publish_transaction<'a>(
     caller: &Caller,
     sequence: Option<SequenceNumber>,
     parse: impl FnOnce() -> Result<Vec<NewEvent<'a>>, EventError>,
-) -> Result<Published, ApiError> {
+) -> ApiResult<Published> {
     publish_stamped(app, caller, sequence, app.stamper_for(caller), parse).await
 }
 
@@ -43,7 +43,7 @@ async fn publish_stamped<'a>(
     sequence: Option<SequenceNumber>,
     mut stamper: Stamper,
     parse: impl FnOnce() -> Result<Vec<NewEvent<'a>>, EventError>,
-) -> Result<Published, ApiError> {
+) -> ApiResult<Published> {
     let group = parse().map_err(ApiError::from).and_then(|events| {
         let mut group = CommandGroup::new();
         let validators = app.payload_validators();

@@ -10,7 +10,7 @@ mod transaction;
 use std::sync::Arc;
 
 use axum::extract::{Request, State};
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use http::Method;
 use tidings_access::{Level, Right};
 use tidings_api_types::ErrorCode;
@@ -18,10 +18,11 @@ use tidings_api_types::ErrorCode;
 use crate::access::caller::Caller;
 use crate::app::App;
 use crate::backend::Backend;
-use crate::error::{ApiError, excerpt};
+use crate::error::{ApiError, ApiResult, excerpt};
 use crate::handling::forward::forward_numbered;
 use crate::protocol::media_type::media_type;
 use crate::protocol::sequence_header::parse_sequence_header;
+
 pub(crate) use json::publish_transaction;
 
 /// The supported media types, for error messages.
@@ -48,7 +49,7 @@ pub(crate) async fn publish(
     State(app): State<Arc<App>>,
     caller: Caller,
     request: Request,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let (parts, body) = request.into_parts();
     let sequence = parse_sequence_header(&parts.headers)?;
     if sequence.is_some() && !caller.has_right(Right::Agents, Level::Write) {

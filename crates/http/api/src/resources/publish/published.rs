@@ -6,7 +6,7 @@ use tidings_event::Index;
 use tidings_timeline::Outcome;
 
 use crate::backend::timeline::CommandResult;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::metrics::Metrics;
 use crate::protocol::response::json_text_response;
 
@@ -26,10 +26,7 @@ impl Published {
     ///
     /// # Errors
     /// The timeline rejected the transaction.
-    pub(crate) fn from_result(
-        result: CommandResult,
-        metrics: &Metrics,
-    ) -> Result<Published, ApiError> {
+    pub(crate) fn from_result(result: CommandResult, metrics: &Metrics) -> ApiResult<Published> {
         let outcome = match result {
             CommandResult::Applied(outcome) => outcome,
             CommandResult::Rejected { code, message } => {

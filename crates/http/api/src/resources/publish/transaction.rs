@@ -13,7 +13,7 @@ use tidings_event_types::{InvalidPayload, PayloadValidators};
 use tidings_timeline::{CommandGroup, SequenceNumber, Stamper};
 
 use crate::access::caller::Caller;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 
 /// Topic and type of the event that follows one with an invalid payload.
 const INVALID_PAYLOAD_EVENT: (&str, &str) = ("Catalog", "PayloadMisfit");
@@ -31,7 +31,7 @@ pub(crate) fn push_transaction(
     validators: &PayloadValidators,
     stamper: &mut Stamper,
     limits: &Limits,
-) -> Result<bool, ApiError> {
+) -> ApiResult<bool> {
     caller.check_publish(events)?;
     let checked = validators.check(events);
     let Some(sequence) = sequence else {
@@ -56,7 +56,7 @@ fn push_invalid_payload_event(
     sequence: SequenceNumber,
     stamper: &mut Stamper,
     limits: &Limits,
-) -> Result<(), ApiError> {
+) -> ApiResult<()> {
     let payload = json!({
         "Topic": invalid.topic,
         "Type": invalid.r#type,
@@ -65,7 +65,7 @@ fn push_invalid_payload_event(
         "Sender": ulid::Ulid(sequence.publisher).to_string(),
         "Number": sequence.number,
     });
-    let payload = to_raw_value(&payload).map_err(|error| ApiError::internal(error.to_string()))?;
+    let payload = to_raw_value(&payload).map_err(ApiError::internal)?;
     let id = format!(
         "misfit-{:x}-{:x}-{:x}",
         sequence.publisher, sequence.epoch, sequence.number

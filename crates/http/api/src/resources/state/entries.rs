@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use axum::extract::{Path, RawQuery, Request};
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use bytes::{Bytes, BytesMut};
 use http::HeaderValue;
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
@@ -21,7 +21,7 @@ use tidings_timeline::{CommandGroup, Entry, EntryChange, EntryName, Outcome, Sta
 use crate::access::caller::Caller;
 use crate::app::{App, ServerApp};
 use crate::backend::timeline::CommandResult;
-use crate::error::{ApiError, excerpt};
+use crate::error::{ApiError, ApiResult, excerpt};
 use crate::handling::blocking_query::BlockingQuery;
 use crate::handling::filter_parameters::{compile_filter, parse_severity, wants_summaries};
 use crate::handling::freshness::{Freshness, with_index_headers};
@@ -41,7 +41,7 @@ pub(crate) async fn put(
     Path((topic, key)): Path<(String, String)>,
     RawQuery(query): RawQuery,
     request: Request,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let config = &app.config.publish;
     let body = read_body(&app, request.into_body(), config.body_bytes).await?;
     let payload: &RawValue = serde_json::from_slice(&body).map_err(|error| {
@@ -66,7 +66,7 @@ pub(crate) async fn delete(
     caller: Caller,
     Path((topic, key)): Path<(String, String)>,
     RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let query = query.as_deref();
     change(&app, &caller, &topic, &key, query, Change::Delete).await
 }
@@ -84,7 +84,7 @@ async fn change(
     key: &str,
     query: Option<&str>,
     change: Change<'_>,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let query = QueryParameters::parse(query);
     // An invalid condition must not be ignored, because the change would then be unconditional.
     let cas = match query.first("cas") {
@@ -113,7 +113,7 @@ async fn change(
         payload: Cow::Borrowed(payload),
     };
     caller.check_write(&event)?;
-    let commands = |cas| -> Result<CommandGroup, ApiError> {
+    let commands = |cas| -> ApiResult<CommandGroup> {
         let mut group = CommandGroup::new();
         let entry = EntryChange { cas, event: &event };
         let (stamper, limits) = (&mut app.stamper_for(caller), &app.config.limits);
@@ -159,7 +159,7 @@ pub(crate) async fn get(
     caller: Caller,
     Path((topic, key)): Path<(String, String)>,
     RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let query = QueryParameters::parse(query.as_deref());
     let given = entry_namespace(&query)?;
     let namespace = given.unwrap_or(DEFAULT_NAMESPACE);
@@ -225,7 +225,7 @@ pub(crate) async fn list(
     caller: Caller,
     Path(topic): Path<String>,
     RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let query = QueryParameters::parse(query.as_deref());
     let blocking = BlockingQuery::parse(&app, &query)?;
     let freshness = Freshness::parse(&query)?;
@@ -286,9 +286,7 @@ pub(crate) async fn list(
 }
 
 /// The namespace of a single entry, if the request names one.
-pub(crate) fn entry_namespace<'a>(
-    query: &'a QueryParameters<'_>,
-) -> Result<Option<&'a str>, ApiError> {
+pub(crate) fn entry_namespace<'a>(query: &'a QueryParameters<'_>) -> ApiResult<Option<&'a str>> {
     match query.get("namespace") {
         Some("*") => Err(ApiError::new(
             ErrorCode::NamespaceInvalid,
@@ -302,7 +300,7 @@ pub(crate) fn entry_namespace<'a>(
 pub(crate) async fn parse_content_filter(
     app: &App,
     query: &QueryParameters<'_>,
-) -> Result<Filter, ApiError> {
+) -> ApiResult<Filter> {
     let filter = Filter::new(
         TopicSet::everything(),
         NamespaceSet::All,
@@ -314,7 +312,7 @@ pub(crate) async fn parse_content_filter(
 }
 
 /// The number of entries in a full page.
-pub(crate) fn parse_per_page(app: &App, query: &QueryParameters<'_>) -> Result<usize, ApiError> {
+pub(crate) fn parse_per_page(app: &App, query: &QueryParameters<'_>) -> ApiResult<usize> {
     let per_page = match query.get("per_page") {
         None => None,
         Some(text) => Some(text.parse::<i32>().map_err(|_| {
@@ -363,7 +361,7 @@ struct Page {
 impl Page {
     /// Returns the entries as a JSON array, and the first entry of the next page. Entries that the caller may not see
     /// have no effect on either.
-    fn read(self, view: &StateView) -> Result<(Bytes, Option<EntryName>), ApiError> {
+    fn read(self, view: &StateView) -> ApiResult<(Bytes, Option<EntryName>)> {
         let mut body = BytesMut::from(&b"["[..]);
         let (mut shown, mut scanned) = (0, 0);
         let mut entries = view.list_from(self.from.clone());
@@ -455,7 +453,7 @@ impl NameFilter {
     }
 }
 
-pub(crate) fn matches(filter: &Filter, line: &[u8]) -> Result<bool, ApiError> {
+pub(crate) fn matches(filter: &Filter, line: &[u8]) -> ApiResult<bool> {
     let frame = FrameView::parse(line).map_err(|_| malformed_entry())?;
     Ok(frame.events().iter().any(|event| filter.matches(event)))
 }
@@ -466,7 +464,7 @@ pub(crate) fn push_entry(
     entry: &Entry,
     line: &[u8],
     rules: Option<&Rules>,
-) -> Result<(), ApiError> {
+) -> ApiResult<()> {
     let frame = FrameView::parse(line).map_err(|_| malformed_entry())?;
     let event = frame.events().first().ok_or_else(malformed_entry)?;
     let mut text = Vec::with_capacity(line.len() + 128);
@@ -509,7 +507,7 @@ pub(crate) fn next_token(name: &EntryName) -> String {
     )
 }
 
-pub(crate) fn parse_token(topic: &str, token: &str) -> Result<EntryName, ApiError> {
+pub(crate) fn parse_token(topic: &str, token: &str) -> ApiResult<EntryName> {
     let invalid = || {
         ApiError::new(
             ErrorCode::NextTokenInvalid,

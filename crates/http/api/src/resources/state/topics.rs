@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use axum::extract::RawQuery;
-use axum::response::Response;
 use tidings_access::{Grants, Permission};
 use tidings_api_types::ErrorCode;
 use tidings_api_types::state::{StateTopic, StateTopics};
@@ -11,17 +10,13 @@ use tidings_timeline::{EntryName, StateView};
 
 use crate::access::caller::Caller;
 use crate::app::ServerApp;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::handling::freshness::{read_state, with_index_headers};
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::{json_response, set_no_store};
 
 /// `GET /v1/state`.
-pub(crate) async fn list(
-    app: ServerApp,
-    caller: Caller,
-    RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+pub(crate) async fn list(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
     if QueryParameters::parse(query.as_deref())
         .first("at")
         .is_some()

@@ -22,11 +22,12 @@ use crate::access::caller::Caller;
 use crate::access::limits_by_address::Caller as LimitedCaller;
 use crate::app::App;
 use crate::backend::upstream::FollowStart;
-use crate::error::{ApiError, TextError};
+use crate::error::{ApiError, ApiResult, TextError};
 use crate::protocol::response::{Endless, set_timeline_header};
 use body::StreamBody;
 use encoding::Encoding;
 use request::{Format, StreamRequest, Transport};
+
 pub(crate) use sse::DisguisedStatus;
 pub(crate) use websocket::events_websocket;
 
@@ -61,12 +62,7 @@ pub(crate) fn error_response(request: &HeaderMap, error: ApiError) -> Response {
     }
 }
 
-async fn open(
-    app: &Arc<App>,
-    parts: &Parts,
-    transport: Transport,
-    caller: &Caller,
-) -> Result<Response, ApiError> {
+async fn open(app: &Arc<App>, parts: &Parts, transport: Transport, caller: &Caller) -> ApiResult {
     let resume_after = sse::last_event_id(&parts.headers, transport)?;
     let query = parts.uri.query();
     let request = StreamRequest::parse(app, query, transport, resume_after, caller).await?;

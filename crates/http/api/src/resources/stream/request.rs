@@ -4,6 +4,7 @@ use http::{HeaderMap, HeaderValue};
 use sha2::{Digest as _, Sha256};
 use tidings_api_types::ErrorCode;
 use tidings_event::{Filter, Index, NamespaceSet, Severity};
+use tidings_go_format::{GoDuration, parse_int};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
 use super::nomad_topics::check_nomad_topics;
@@ -11,12 +12,11 @@ use crate::access::caller::Caller;
 use crate::app::App;
 use crate::backend::Backend;
 use crate::backend::upstream::{FollowRequest, FollowStart};
-use crate::error::{ApiError, excerpt};
+use crate::error::{ApiError, ApiResult, excerpt};
 use crate::handling::filter_parameters::{
     compile_filter, parse_severity, parse_topics, parse_values, wants_summaries,
 };
 use crate::protocol::query_parameters::QueryParameters;
-use tidings_go_format::{GoDuration, parse_int};
 
 /// Shortest interval between heartbeats that a client can request. Frequent heartbeats help a client to detect a
 /// stalled server, but cost work on every server that it follows.
@@ -79,7 +79,7 @@ impl StreamRequest {
         transport: Transport,
         resume_after: Option<Index>,
         caller: &Caller,
-    ) -> Result<StreamRequest, ApiError> {
+    ) -> ApiResult<StreamRequest> {
         let config = &app.config.stream;
         let query = QueryParameters::parse(query);
         let index = match query.get("index") {
@@ -156,7 +156,7 @@ impl StreamRequest {
     }
 
     /// Checks that the events of a format can have what the client requests.
-    pub(crate) fn check_format(&self, format: Format) -> Result<(), ApiError> {
+    pub(crate) fn check_format(&self, format: Format) -> ApiResult<()> {
         if self.with_summaries && matches!(format, Format::CloudEvents | Format::Gluster) {
             return Err(ApiError::new(
                 ErrorCode::SummaryInvalid,
@@ -185,18 +185,18 @@ impl StreamRequest {
 
 /// The key by which a relay shares filtered frames among subscribers. An accessor ID would not do: it stays the same when
 /// the permissions change, and several JSON Web Tokens with different permissions can have one.
-fn permissions_key(app: &App, caller: &Caller) -> Result<String, ApiError> {
+fn permissions_key(app: &App, caller: &Caller) -> ApiResult<String> {
     let grants = caller.grants();
     if grants.is_unlimited() || matches!(app.backend, Backend::Server(_)) {
         return Ok(String::new());
     }
     let json = serde_json::to_vec(&**grants);
-    let json = json.map_err(|error| ApiError::internal(error.to_string()))?;
+    let json = json.map_err(ApiError::internal)?;
     Ok(format!("{:x}", Sha256::digest(json)))
 }
 
 /// Parses the index after which a stream resumes.
-pub(crate) fn parse_last_index(text: &str) -> Result<Index, ApiError> {
+pub(crate) fn parse_last_index(text: &str) -> ApiResult<Index> {
     // Indexes end at 2^63-1, as in Nomad. So there is always a next one.
     text.trim()
         .parse()
@@ -213,7 +213,7 @@ pub(crate) fn parse_last_index(text: &str) -> Result<Index, ApiError> {
         })
 }
 
-fn parse_start(query: &QueryParameters<'_>, index: u64) -> Result<FollowStart, ApiError> {
+fn parse_start(query: &QueryParameters<'_>, index: u64) -> ApiResult<FollowStart> {
     let start = match query.get("from") {
         None if index == 0 => return Ok(FollowStart::Backlog),
         None => return Ok(FollowStart::At(Index(index))),
@@ -240,10 +240,7 @@ fn parse_start(query: &QueryParameters<'_>, index: u64) -> Result<FollowStart, A
     Ok(start)
 }
 
-fn parse_format(
-    query: &QueryParameters<'_>,
-    transport: Transport,
-) -> Result<Option<Format>, ApiError> {
+fn parse_format(query: &QueryParameters<'_>, transport: Transport) -> ApiResult<Option<Format>> {
     let is_websocket = transport == Transport::WebSocket;
     match query.get("format") {
         None => Ok(None),
@@ -263,10 +260,7 @@ fn parse_format(
 }
 
 /// Parses the interval of heartbeats, which is at least [`HEARTBEAT_MIN`] and at most the server's own.
-fn parse_heartbeat(
-    query: &QueryParameters<'_>,
-    server_interval: Duration,
-) -> Result<Duration, ApiError> {
+fn parse_heartbeat(query: &QueryParameters<'_>, server_interval: Duration) -> ApiResult<Duration> {
     let Some(text) = query.get("heartbeat") else {
         return Ok(server_interval);
     };
@@ -284,7 +278,7 @@ fn parse_heartbeat(
     }
 }
 
-fn parse_flag(query: &QueryParameters<'_>, name: &'static str) -> Result<bool, ApiError> {
+fn parse_flag(query: &QueryParameters<'_>, name: &'static str) -> ApiResult<bool> {
     query.flag(name).map_err(|value| {
         ApiError::new(
             ErrorCode::FlagInvalid,

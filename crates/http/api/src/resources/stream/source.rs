@@ -14,7 +14,7 @@ use crate::app::App;
 use crate::backend::Backend;
 use crate::backend::timeline::Timeline;
 use crate::backend::upstream::{FollowChunk, FollowEnd, FollowRequest, FollowStart, FollowStream};
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 
 /// Size from which a chunk is sent alone: copying it into a larger one would cost more than another write.
 const JOIN_BYTES_MAX: usize = 16 << 10;
@@ -76,7 +76,7 @@ pub(crate) async fn open(
     app: &Arc<App>,
     request: FollowRequest,
     client: LimitedCaller,
-) -> Result<FrameSource, ApiError> {
+) -> ApiResult<FrameSource> {
     let limit = app.config.stream.streams_max;
     if app.metrics.streams() >= limit {
         return Err(ApiError::too_many_streams(limit));
@@ -160,7 +160,7 @@ async fn take_snapshot(
     app: &App,
     view: &Arc<StateView>,
     request: &FollowRequest,
-) -> Result<Snapshot, ApiError> {
+) -> ApiResult<Snapshot> {
     let (view, filter) = (Arc::clone(view), request.filter.clone());
     let turn = app.permits.stream_turns.join();
     app.permits

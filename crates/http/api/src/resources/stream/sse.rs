@@ -8,7 +8,7 @@ use http::{HeaderMap, HeaderName, StatusCode, header};
 use tidings_event::Index;
 
 use super::request::{Transport, parse_last_index};
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::protocol::frame_lines::{index_digits, split_lines};
 
 /// A comment, which browsers ignore. It keeps the connection open.
@@ -65,10 +65,7 @@ pub(crate) fn retry_response(error: &ApiError, wait: Duration) -> Response {
 }
 
 /// The index that a browser has received last. It takes precedence over all other parameters for the start.
-pub(crate) fn last_event_id(
-    headers: &HeaderMap,
-    transport: Transport,
-) -> Result<Option<Index>, ApiError> {
+pub(crate) fn last_event_id(headers: &HeaderMap, transport: Transport) -> ApiResult<Option<Index>> {
     let Some(value) = headers
         .get("last-event-id")
         .filter(|_| transport == Transport::Sse)

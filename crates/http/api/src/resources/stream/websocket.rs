@@ -24,7 +24,7 @@ use crate::access::caller::Caller;
 use crate::access::limits_by_address::Caller as LimitedCaller;
 use crate::app::App;
 use crate::backend::upstream::FollowChunk;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::metrics::GaugeGuard;
 use crate::protocol::frame_lines::split_lines;
 use crate::protocol::peer_address::PeerAddress;
@@ -82,7 +82,7 @@ async fn open(
     headers: &HeaderMap,
     mut upgrade: WebSocketUpgrade,
     (caller, client): (Caller, LimitedCaller),
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let transport = Transport::WebSocket;
     let request = StreamRequest::parse(&app, query, transport, None, &caller).await?;
     let subprotocol = Subprotocol::choose(headers, request.format);

@@ -11,13 +11,13 @@ use tidings_event::Timestamp;
 use tidings_prometheus::{Exposition, label};
 use tidings_timeline::StateView;
 
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 
 /// The number of webhooks, and the names of those that are not delivering.
 ///
 /// # Errors
 /// The other thread has panicked.
-pub(crate) async fn status_section(view: Arc<StateView>) -> Result<WebhooksStatus, ApiError> {
+pub(crate) async fn status_section(view: Arc<StateView>) -> ApiResult<WebhooksStatus> {
     on_another_thread(move || describe(&view)).await
 }
 
@@ -25,10 +25,7 @@ pub(crate) async fn status_section(view: Arc<StateView>) -> Result<WebhooksStatu
 ///
 /// # Errors
 /// As [`status_section`].
-pub(crate) async fn render(
-    view: Arc<StateView>,
-    mut text: Exposition,
-) -> Result<Exposition, ApiError> {
+pub(crate) async fn render(view: Arc<StateView>, mut text: Exposition) -> ApiResult<Exposition> {
     let render = move || {
         append(&view, &mut text);
         text
@@ -38,7 +35,7 @@ pub(crate) async fn render(
 
 async fn on_another_thread<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, ApiError> {
+) -> ApiResult<T> {
     let done = tokio::task::spawn_blocking(work).await;
     done.map_err(|_| ApiError::internal("cannot describe the webhooks"))
 }

@@ -5,7 +5,6 @@ pub(crate) mod metrics;
 use std::time::{Duration, SystemTime};
 
 use axum::extract::{Path, RawQuery, Request};
-use axum::response::Response;
 use serde_json::json;
 use tidings_access::{Creator, Level, Right, Token};
 use tidings_api_types::webhooks::{
@@ -27,7 +26,7 @@ use ulid::Ulid;
 use crate::access::caller::Caller;
 use crate::app::ServerApp;
 use crate::backend::timeline::CommandResult;
-use crate::error::ApiError;
+use crate::error::{ApiError, ApiResult};
 use crate::handling::freshness::{read_latest_state, read_state};
 use crate::handling::item_list::ItemList;
 use crate::handling::propose::{propose, rejection_of};
@@ -45,11 +44,7 @@ const TEST_DOWN_WAIT_MAX: Duration = Duration::from_secs(1);
 const TEST_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// `GET /v1/webhooks`.
-pub(crate) async fn list(
-    app: ServerApp,
-    caller: Caller,
-    RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+pub(crate) async fn list(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
     let list = ItemList {
         property: "Webhooks",
         others: Vec::new(),
@@ -68,7 +63,7 @@ pub(crate) async fn get(
     caller: Caller,
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let view = read_state(&app, query.as_deref()).await?;
     Ok(json_response(
         &find(&view, &caller, name)?.describe(view.index),
@@ -82,7 +77,7 @@ pub(crate) async fn put(
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
     request: Request,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let query = QueryParameters::parse(query.as_deref());
     let mut new_only = query.strict_flag(
         "new",
@@ -130,7 +125,7 @@ fn new_owner(
     caller: &Caller,
     requested: Option<&str>,
     before: Option<&RegisteredWebhook>,
-) -> Result<Option<NewOwner>, ApiError> {
+) -> ApiResult<Option<NewOwner>> {
     let identity = caller.identity();
     let own = || Some((identity.accessor.clone(), identity.creator.clone()));
     match (requested, before) {
@@ -148,7 +143,7 @@ fn new_owner(
     }
 }
 
-fn token_as_owner(view: &StateView, caller: &Caller, accessor: &str) -> Result<NewOwner, ApiError> {
+fn token_as_owner(view: &StateView, caller: &Caller, accessor: &str) -> ApiResult<NewOwner> {
     if !caller.has_right(Right::Access, Level::Write) {
         return Err(ApiError::new(
             ErrorCode::WebhookInvalid,
@@ -170,11 +165,7 @@ fn token_as_owner(view: &StateView, caller: &Caller, accessor: &str) -> Result<N
 }
 
 /// `DELETE /v1/webhooks/{name}`.
-pub(crate) async fn delete(
-    app: ServerApp,
-    caller: Caller,
-    Path(name): Path<String>,
-) -> Result<Response, ApiError> {
+pub(crate) async fn delete(app: ServerApp, caller: Caller, Path(name): Path<String>) -> ApiResult {
     for _ in 0..ATTEMPTS_MAX {
         let view = read_latest_state(&app).await?;
         // A given URL can contain a password, which must not appear in the log.
@@ -195,7 +186,7 @@ pub(crate) async fn deliveries(
     app: ServerApp,
     caller: Caller,
     RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let list = ItemList {
         property: "Deliveries",
         others: Vec::new(),
@@ -215,7 +206,7 @@ pub(crate) async fn attempts(
     caller: Caller,
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let view = read_state(&app, query.as_deref()).await?;
     let query = QueryParameters::parse(query.as_deref());
     let only_failed = query.strict_flag(
@@ -238,7 +229,7 @@ pub(crate) async fn attempt(
     caller: Caller,
     Path((name, id)): Path<(String, String)>,
     RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let view = read_state(&app, query.as_deref()).await?;
     let (log, id) = (
         find(&view, &caller, name)?.attempts(&view),
@@ -253,7 +244,7 @@ pub(crate) async fn resend_attempt(
     app: ServerApp,
     caller: Caller,
     Path((name, id)): Path<(String, String)>,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let id = attempt_id(&id)?;
     for _ in 0..ATTEMPTS_MAX {
         let view = read_latest_state(&app).await?;
@@ -268,7 +259,7 @@ pub(crate) async fn resend_attempt(
     Err(keeps_changing())
 }
 
-fn attempt_id(text: &str) -> Result<u64, ApiError> {
+fn attempt_id(text: &str) -> ApiResult<u64> {
     text.parse().map_err(|_| {
         ApiError::new(
             ErrorCode::IdInvalid,
@@ -306,7 +297,7 @@ pub(crate) async fn dead_letters(
     caller: Caller,
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let view = read_state(&app, query.as_deref()).await?;
     let mut dead = find(&view, &caller, name)?.dead_letters(&view);
     dead.drop_expired(view.oldest);
@@ -332,7 +323,7 @@ pub(crate) async fn retry_dead_letters(
     caller: Caller,
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     resolve_dead_letters(&app, &caller, name, query, true).await
 }
 
@@ -342,7 +333,7 @@ pub(crate) async fn drop_dead_letters(
     caller: Caller,
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     resolve_dead_letters(&app, &caller, name, query, false).await
 }
 
@@ -352,7 +343,7 @@ async fn resolve_dead_letters(
     name: String,
     query: Option<String>,
     send_again: bool,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let query = QueryParameters::parse(query.as_deref());
     let id = query.first("id").map(str::parse).transpose();
     let id = id.map_err(|_| {
@@ -389,7 +380,7 @@ pub(crate) async fn test(
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
     request: Request,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let query = QueryParameters::parse(query.as_deref());
     let everywhere = query.strict_flag(
         "everywhere",
@@ -444,7 +435,7 @@ fn webhook_to_test(
     caller: &Caller,
     name: String,
     body: &[u8],
-) -> Result<Webhook, ApiError> {
+) -> ApiResult<Webhook> {
     if body.is_empty() {
         return Ok(find(view, caller, name)?.webhook);
     }
@@ -469,7 +460,7 @@ async fn run_test(
     app: &ServerApp,
     test: &WebhookTest,
     testers: &[Tester],
-) -> Result<Vec<WebhookTestResult>, ApiError> {
+) -> ApiResult<Vec<WebhookTestResult>> {
     let id = Ulid::generate().to_string();
     let group: CommandGroup = test.commands(&id).map_err(RegisterError::from)?;
     propose(app, group).await?;
@@ -518,7 +509,7 @@ fn shown_to(caller: &Caller, webhook: RegisteredWebhook) -> RegisteredWebhook {
     }
 }
 
-fn find(view: &StateView, caller: &Caller, name: String) -> Result<RegisteredWebhook, ApiError> {
+fn find(view: &StateView, caller: &Caller, name: String) -> ApiResult<RegisteredWebhook> {
     let found = RegisteredWebhook::find_where(view, &name, |webhook| {
         caller.may_manage(webhook.creator.as_ref())
     });
@@ -527,11 +518,7 @@ fn find(view: &StateView, caller: &Caller, name: String) -> Result<RegisteredWeb
 }
 
 /// The webhook to change, or `None` if the name is free.
-fn existing(
-    view: &StateView,
-    caller: &Caller,
-    name: &str,
-) -> Result<Option<RegisteredWebhook>, ApiError> {
+fn existing(view: &StateView, caller: &Caller, name: &str) -> ApiResult<Option<RegisteredWebhook>> {
     let found = RegisteredWebhook::find_where(view, name, |webhook| {
         caller.may_manage(webhook.creator.as_ref())
     });
@@ -545,7 +532,7 @@ fn existing(
 }
 
 /// Whether all commands were applied; false if another change came first, so that the caller retries.
-fn all_done(results: &[CommandResult]) -> Result<bool, ApiError> {
+fn all_done(results: &[CommandResult]) -> ApiResult<bool> {
     let mut all_done = true;
     for result in results {
         match rejection_of(Some(result), "a webhook")? {

@@ -13,7 +13,7 @@ use tidings_timeline::{EntryName, StateView};
 use crate::access::caller::Caller;
 use crate::app::App;
 use crate::app::past_lists::PastLists;
-use crate::error::{ApiError, excerpt};
+use crate::error::{ApiError, ApiResult, excerpt};
 use crate::handling::filter_parameters::wants_summaries;
 use crate::protocol::moment_parameters::{moment_error, unknown_version};
 use crate::protocol::query_parameters::QueryParameters;
@@ -59,7 +59,7 @@ impl PageRequest {
         topic: String,
         moment: Moment,
         query: &QueryParameters<'_>,
-    ) -> Result<PageRequest, ApiError> {
+    ) -> ApiResult<PageRequest> {
         // A token ends with the index of the first page, so that `at=2h` does not move.
         let token = query.get("next_token").unwrap_or(".");
         let (name, moment) = match token
@@ -102,7 +102,7 @@ impl PageRequest {
         view: &StateView,
         lists: &PastLists,
         limit: &Limit,
-    ) -> Result<Page, ApiError> {
+    ) -> ApiResult<Page> {
         let (selection, first) = (&self.selection, &self.first);
         let index = past.state_index(view, selection, self.moment, limit);
         let index = index.map_err(|error| moment_error(error, past))?;
@@ -127,7 +127,7 @@ impl PageRequest {
         past: &Past,
         view: &StateView,
         limit: &Limit,
-    ) -> Result<Page, ApiError> {
+    ) -> ApiResult<Page> {
         let mut body = BytesMut::from(&b"["[..]);
         let (mut shown, mut scanned, mut unknown) = (0, 0, Vec::new());
         let mut first = self.first.clone();

@@ -16,7 +16,7 @@ use tidings_timeline::{Entry, EntryName, StateView};
 
 use crate::access::caller::Caller;
 use crate::app::ServerApp;
-use crate::error::{ApiError, excerpt};
+use crate::error::{ApiError, ApiResult, excerpt};
 use crate::handling::filter_parameters::wants_summaries;
 use crate::handling::freshness::{Freshness, with_index_headers};
 use crate::protocol::moment_parameters::{moment_error, parse_moment, unknown_version};
@@ -31,7 +31,7 @@ pub(crate) async fn get(
     caller: Caller,
     Path((topic, key)): Path<(String, String)>,
     RawQuery(raw): RawQuery,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let query = QueryParameters::parse(raw.as_deref());
     let Some(moment) = parse_at(&query)? else {
         return entries::get(app, caller, Path((topic, key)), RawQuery(raw.clone())).await;
@@ -82,7 +82,7 @@ pub(crate) async fn list(
     caller: Caller,
     Path(topic): Path<String>,
     RawQuery(raw): RawQuery,
-) -> Result<Response, ApiError> {
+) -> ApiResult {
     let query = QueryParameters::parse(raw.as_deref());
     let Some(moment) = parse_at(&query)? else {
         return entries::list(app, caller, Path(topic), RawQuery(raw.clone())).await;
@@ -103,7 +103,7 @@ pub(crate) async fn list(
     Ok(response)
 }
 
-fn parse_at(query: &QueryParameters<'_>) -> Result<Option<Moment>, ApiError> {
+fn parse_at(query: &QueryParameters<'_>) -> ApiResult<Option<Moment>> {
     let moment = parse_moment(query, "at")?;
     if moment.is_some() && query.get("index").is_some() {
         return Err(ApiError::new(
@@ -139,7 +139,7 @@ struct EntrySearch {
 
 impl EntrySearch {
     /// Returns the index of the moment, and the entry if there was one.
-    fn run(&self, past: &Past, limit: &Limit) -> Result<(Index, Option<Arc<Entry>>), ApiError> {
+    fn run(&self, past: &Past, limit: &Limit) -> ApiResult<(Index, Option<Arc<Entry>>)> {
         let (view, selection) = (&*self.view, &self.selection);
         let index = match past.state_index(view, selection, self.moment, limit) {
             Err(error @ MomentError::TooShort { .. }) => {
