@@ -1,16 +1,14 @@
 //! Applications, which sign each request with their secret: their records, their roles, and the check of a signature.
 
-use std::time::SystemTime;
-
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use tidings_access::{Grants, Level, Permission, Rights};
 use tidings_api_types::access::applications::Role;
-use tidings_event::Timestamp;
 use tidings_timeline::StateView;
 
 use crate::access::app_token::{AppRejection, AppToken};
 use crate::access::checked_caller::CheckedCaller;
+use crate::protocol::clock;
 
 /// Prefix of the applications' record names. Stored in the timeline, so it must not change.
 pub(crate) const RECORD_PREFIX: &str = "app/";
@@ -77,7 +75,7 @@ pub(crate) fn check_token(
     if !token.is_signed_with(&application.secret) {
         return Err(None);
     }
-    let now = Timestamp::from(SystemTime::now()).as_unix_micros() as f64 / 1e6;
+    let now = clock::now().as_unix_micros() as f64 / 1e6;
     token.verify_time(now)?;
     Ok(application)
 }

@@ -1,9 +1,9 @@
 //! The entries of the audit log, and its limit on denied requests.
 
 use std::net::IpAddr;
-use std::sync::{Mutex, PoisonError};
 
 use axum::extract::Request;
+use parking_lot::Mutex;
 use serde_json::Value;
 use tidings_api_types::access::audit::AuditedRequest;
 use tidings_pacing::{Rate, RateLimiter};
@@ -82,7 +82,7 @@ fn target(pattern: &str, path: &str) -> String {
 
 impl AuditLog {
     pub(crate) fn has_budget(&self) -> bool {
-        let mut limiter = self.denied.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut limiter = self.denied.lock();
         let now = Instant::now();
         let has_any = limiter.wait(DENIED_RATE, now).is_zero();
         if has_any {

@@ -1,9 +1,10 @@
 //! Finds out whom a token belongs to.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
 
+use parking_lot::RwLock;
 use tidings_access::{
     ANONYMOUS_POLICY, Creator, POLICY_PREFIX, TOKEN_PREFIX, Token, TokenError, grants_of,
     policy_record,
@@ -99,7 +100,7 @@ impl Callers {
     /// end, and they have to send new requests.
     pub(crate) fn revoke_outdated(&self, view: &StateView, now: Timestamp) {
         let outdated: Vec<String> = {
-            let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
+            let known = self.known.read();
             let outdated = known
                 .iter()
                 .filter(|(_, caller)| !caller.is_current(view) || caller.identity.has_expired(now));
@@ -115,9 +116,7 @@ impl Callers {
     }
 
     fn find(&self, view: &StateView, key: &str) -> Option<Arc<KnownCaller>> {
-        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
-        let previous = known.get(key).cloned();
-        drop(known);
+        let previous = self.known.read().get(key).cloned();
         if let Some(known) = &previous
             && known.is_current(view)
         {
@@ -129,7 +128,7 @@ impl Callers {
         }
         // All requests of a caller must share the identity in the map, because no other one is ever revoked. Another
         // request may have stored one meanwhile.
-        let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.write();
         if let Some(previous) = known.get(key) {
             if previous.is_current(view) {
                 return Some(Arc::clone(previous));

@@ -10,13 +10,14 @@
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use axum::body::Body;
 use bytes::Bytes;
 use http_body::{Body as _, Frame, SizeHint};
+use parking_lot::Mutex;
 use tidings_api_types::ErrorCode;
 use tidings_pacing::{Rate, RateLimiter};
 use tokio::time::{Instant, Sleep, sleep};
@@ -166,7 +167,7 @@ impl LimitsByAddress {
         max: usize,
     ) -> ApiResult<ClientSlot> {
         let (counts, what, setting) = (limit.counts, limit.what, limit.setting);
-        let mut by_client = lock(&counts(self).by_client);
+        let mut by_client = counts(self).by_client.lock();
         let open = by_client.entry(client.clone()).or_default();
         if open.count < max {
             open.count += 1;
@@ -217,7 +218,7 @@ impl LimitsByAddress {
             config.request_bytes_per_second_max,
         );
         let now = Instant::now();
-        let mut callers = lock(&self.callers);
+        let mut callers = self.callers.lock();
         let rates = callers.rates(caller, now);
         let limits = [
             (
@@ -289,13 +290,9 @@ fn is_due(logged: &mut Option<Instant>, now: Instant) -> bool {
     is_due
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Drop for ClientSlot {
     fn drop(&mut self) {
-        let mut by_client = lock(&(self.counts)(&self.limits).by_client);
+        let mut by_client = (self.counts)(&self.limits).by_client.lock();
         if let Some(open) = by_client.get_mut(&self.client) {
             open.count -= 1;
             if open.count == 0 {
@@ -381,7 +378,7 @@ impl http_body::Body for MeasuredBody {
             && let Some(data) = frame.data_ref()
         {
             let now = Instant::now();
-            let mut callers = lock(&self.limits.callers);
+            let mut callers = self.limits.callers.lock();
             let limiter = &mut callers.rates(&self.caller, now).bytes;
             limiter.record(data.len(), self.rate, now);
             let wait = limiter.wait(self.rate, now);
@@ -446,7 +443,7 @@ mod tests {
         limits.connect(peer(1), &config).unwrap();
         drop(other);
         assert_eq!(
-            lock(&limits.connections.by_client).len(),
+            limits.connections.by_client.lock().len(),
             1,
             "only open ones use memory"
         );
@@ -545,7 +542,7 @@ mod tests {
         for address in 0..CALLERS_MAX as u32 + 10 {
             let _ = limits.admit(&Caller::Address(peer(address).limited()), &config);
         }
-        let measured = || lock(&limits.callers).rates.len();
+        let measured = || limits.callers.lock().rates.len();
         assert_eq!(measured(), CALLERS_MAX + 1);
         tokio::time::advance(LOG_INTERVAL).await;
         limits.admit(&Caller::Token("a".into()), &config).unwrap();

@@ -1,9 +1,9 @@
 //! Logs why credentials were refused, without letting a client flood the log.
 
 use std::net::IpAddr;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -49,7 +49,7 @@ impl RefusalLog {
     /// Counts a refusal. If it gets a line, returns how many before it got none.
     pub(crate) fn admit(&self, peer: Option<PeerAddress>, reason: &str) -> Option<u64> {
         let (now, address) = (Instant::now(), peer.map(PeerAddress::limited));
-        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recent = self.recent.lock();
         recent.lines.retain(|(logged, ..)| now - *logged < PERIOD);
         let mut own = recent.lines.iter().filter(|line| line.1 == address);
         let is_due = recent.lines.len() < LINES_MAX

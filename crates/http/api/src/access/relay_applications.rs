@@ -1,10 +1,11 @@
 //! The applications that send requests to a relay, which asks a server to check what they have signed.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::stream::{self, StreamExt as _};
+use parking_lot::Mutex;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use tidings_api_types::ErrorCode;
 use tidings_api_types::access::applications::Role;
@@ -47,7 +48,7 @@ impl RelayApplications {
     /// Ends the requests of applications that were removed, or have another secret or other permissions now.
     pub(crate) async fn revoke_outdated(&self, upstream: &Arc<dyn Upstream>) {
         let in_use: Vec<String> = {
-            let mut known = self.lock();
+            let mut known = self.known.lock();
             known.retain(|_, identity| Arc::strong_count(identity) > 1);
             known.keys().cloned().collect()
         };
@@ -58,7 +59,7 @@ impl RelayApplications {
                         self.update(&id, caller.into_identity());
                     }
                     Ok(TokenCheck::Removed) => {
-                        if let Some(identity) = self.lock().remove(&id) {
+                        if let Some(identity) = self.known.lock().remove(&id) {
                             identity.revoked.begin();
                         }
                     }
@@ -71,17 +72,13 @@ impl RelayApplications {
 
     /// Returns the identity that the application's streams have, unless its access has changed.
     fn update(&self, id: &str, current: Identity) -> Arc<Identity> {
-        let mut known = self.lock();
+        let mut known = self.known.lock();
         let mut current = Arc::new(current);
         if let Some(previous) = known.get(id) {
             current = previous.update(current);
         }
         known.insert(id.to_owned(), Arc::clone(&current));
         current
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<String, Arc<Identity>>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,22 +1,23 @@
 //! The callers of a relay, which asks a server whom a token belongs to.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream::{self, StreamExt as _};
 use http::{HeaderMap, Method, StatusCode};
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use sha2::{Digest as _, Sha256};
 use tidings_api_types::ErrorCode;
-use tidings_event::Timestamp;
 use tokio::time::Instant;
 
 use crate::access::caller::Identity;
 use crate::access::checked_caller::{CheckedCaller, UNGUARDED_PARAMETER};
 use crate::backend::upstream::{ForwardRequest, Upstream, UpstreamFailure};
 use crate::error::{ApiError, ApiResult};
+use crate::protocol::clock;
 
 /// How long an answer counts. Callers with open requests are checked again after it, so that a revocation reaches the
 /// relay within a second.
@@ -84,8 +85,8 @@ impl RelayCallers {
 
     /// Revokes the callers whose tokens have expired, or whose answers are too old. Needs no server.
     pub(crate) fn revoke_expired(&self) {
-        let now = Timestamp::from(SystemTime::now());
-        self.lock().retain(|_, caller| {
+        let now = clock::now();
+        self.known.lock().retain(|_, caller| {
             let is_valid = caller.checked.elapsed() < USABLE && !caller.identity.has_expired(now);
             if !is_valid {
                 caller.identity.revoked.begin();
@@ -96,7 +97,7 @@ impl RelayCallers {
 
     /// Asks again about the callers with open requests.
     pub(crate) async fn revoke_outdated(&self, upstream: &Arc<dyn Upstream>) {
-        let due: Vec<([u8; 32], Bytes)> = (self.lock().iter())
+        let due: Vec<([u8; 32], Bytes)> = (self.known.lock().iter())
             .filter(|(_, caller)| caller.is_in_use() && caller.checked.elapsed() >= FRESH)
             .map(|(hash, caller)| (*hash, caller.presented.clone()))
             .collect();
@@ -110,7 +111,7 @@ impl RelayCallers {
 
     /// The caller, if a server has accepted its token within this time.
     fn recent(&self, hash: &[u8; 32], age_max: Duration) -> Option<Arc<Identity>> {
-        let known = self.lock();
+        let known = self.known.lock();
         let caller = known.get(hash)?;
         (caller.checked.elapsed() < age_max).then(|| Arc::clone(&caller.identity))
     }
@@ -130,7 +131,7 @@ impl RelayCallers {
             ErrorCode::TokenUnchecked,
         )
         .await?;
-        let mut known = self.lock();
+        let mut known = self.known.lock();
         // Requests that arrive together all ask, and the answers have any order.
         let previous = known.get(&hash);
         if let Some(newer) = previous.filter(|previous| previous.checked > asked) {
@@ -155,10 +156,6 @@ impl RelayCallers {
         };
         known.insert(hash, checked);
         Ok(Some(identity))
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, HashMap<[u8; 32], CheckedToken>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

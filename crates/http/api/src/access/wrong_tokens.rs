@@ -10,9 +10,9 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tidings_pacing::Backoff;
 use tokio::time::Instant;
 use tracing::warn;
@@ -59,8 +59,7 @@ impl WrongTokens {
         self.total.increment();
         let now = Instant::now();
         let count = {
-            let by_address = self.by_address.lock();
-            let mut by_address = by_address.unwrap_or_else(PoisonError::into_inner);
+            let mut by_address = self.by_address.lock();
             let address = peer.limited();
             if by_address.len() >= ADDRESSES_MAX && !by_address.contains_key(&address) {
                 forget_oldest(&mut by_address, now);
@@ -141,7 +140,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn number_of_remembered_addresses_is_limited() {
         let wrong_tokens = WrongTokens::default();
-        let remembered = || wrong_tokens.by_address.lock().unwrap().len();
+        let remembered = || wrong_tokens.by_address.lock().len();
         for address in 0..ADDRESSES_MAX as u32 + 50 {
             tokio::time::advance(Duration::from_millis(1)).await;
             // This address is never the quietest one.

@@ -7,13 +7,12 @@ pub(crate) mod question_slots;
 use std::fmt;
 use std::ops::Deref;
 use std::sync::{Arc, Mutex};
-use std::time::SystemTime;
 
 use axum::extract::FromRequestParts;
 use http::request::Parts;
 use tidings_access::Token;
 use tidings_counters::Counters;
-use tidings_event::{CurrentRules, Rules, Timestamp};
+use tidings_event::{CurrentRules, Rules};
 use tidings_event_types::{PayloadValidatorCache, PayloadValidators, RuleCache};
 use tidings_history::{EventTimes, Indexes};
 use tidings_timeline::{Stamper, StateView};
@@ -45,6 +44,7 @@ use crate::backend::timeline::Timeline;
 use crate::config::ApiConfig;
 use crate::error::{ApiError, ApiResult};
 use crate::metrics::Metrics;
+use crate::protocol::clock;
 use crate::shutdown::ShutdownSignal;
 
 /// `Source` of events that a publisher sends over HTTP without one.
@@ -242,7 +242,7 @@ impl App {
             SOURCE,
             Ulid::generate().random(),
         );
-        stamper.set_time(Timestamp::from(SystemTime::now()));
+        stamper.set_time(clock::now());
         stamper
     }
 
@@ -255,7 +255,7 @@ impl App {
         timeline: &dyn Timeline,
         presented: &[u8],
     ) -> ApiResult<Arc<Identity>> {
-        let now = Timestamp::from(SystemTime::now());
+        let now = clock::now();
         let Some(accessor) = Token::accessor_of(presented) else {
             return self.jwt_callers.find(timeline, presented, now).await;
         };

@@ -1,5 +1,6 @@
 //! The parts of requests and responses that need no state: parameters, headers and client addresses.
 
+pub(crate) mod clock;
 pub(crate) mod cors;
 pub(crate) mod frame_lines;
 pub(crate) mod media_type;

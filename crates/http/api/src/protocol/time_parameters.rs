@@ -4,7 +4,6 @@
 //! all pages of one question.
 
 use std::ops::Range;
-use std::time::SystemTime;
 
 use jiff::fmt::temporal::DateTimeParser;
 use jiff::tz::TimeZone;
@@ -13,6 +12,7 @@ use tidings_event::Timestamp;
 use tidings_typed_time::{TypedTime, resolve_range};
 
 use crate::error::{ApiError, ApiResult, excerpt};
+use crate::protocol::clock;
 use crate::protocol::query_parameters::QueryParameters;
 
 /// The time in the parameter `name`, if there is one.
@@ -45,7 +45,7 @@ fn parse_typed(query: &QueryParameters<'_>, name: &str) -> ApiResult<Option<Type
 
 fn parse_now(query: &QueryParameters<'_>) -> ApiResult<Timestamp> {
     match query.get("now") {
-        None => Ok(SystemTime::now().into()),
+        None => Ok(clock::now()),
         Some(text) => text
             .parse()
             .map_err(|error| ApiError::new(ErrorCode::TimeInvalid, format!("now: {error}"))),

@@ -1,14 +1,14 @@
 //! Records every administrative request, permitted or denied, as an event of the topic `Audit`. Relays report the
 //! requests that they deny to `/v1/audit/denied`.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use axum::extract::Request;
 use http::{HeaderMap, Method, StatusCode};
 use serde_json::value::to_raw_value;
 use tidings_api_types::access::audit::{AuditEntry, AuditedRequest, ReportingRelay};
 use tidings_api_types::{Done, ErrorCode};
-use tidings_event::{NewEvent, Timestamp};
+use tidings_event::NewEvent;
 use tidings_timeline::CommandGroup;
 use tokio::time::timeout;
 use tracing::error;
@@ -21,6 +21,7 @@ use crate::backend::upstream::{ForwardRequest, Upstream};
 use crate::error::{ApiError, ApiResult};
 use crate::handling::propose::propose;
 use crate::handling::request_body::read_body;
+use crate::protocol::clock;
 use crate::protocol::response::json_response;
 
 /// Where relays report the requests that they deny.
@@ -129,7 +130,7 @@ async fn publish(app: &App, entry: &AuditEntry) -> ApiResult<()> {
         namespace: "".into(),
         filter_keys: (!accessor.is_empty()).then(|| vec![accessor.into()]),
         id: None,
-        time: Some(Timestamp::from(SystemTime::now())),
+        time: Some(clock::now()),
         node: None,
         source: None,
         report_key: None,

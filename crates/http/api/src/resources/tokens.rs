@@ -1,7 +1,5 @@
 //! `/v1/tokens`: bearer tokens with limited permissions.
 
-use std::time::SystemTime;
-
 use axum::extract::{Path, Request};
 use axum::response::Response;
 use ring::rand::{SecureRandom as _, SystemRandom};
@@ -26,6 +24,7 @@ use crate::error::{ApiError, ApiResult};
 use crate::handling::freshness::read_latest_state;
 use crate::handling::propose::{delete_record, write_record};
 use crate::handling::request_body::{read_body, read_json};
+use crate::protocol::clock;
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::json_response;
 use crate::resources::policies::{check_policies, unguarded_warning};
@@ -50,7 +49,7 @@ pub(crate) async fn own(caller: Caller) -> Response {
 /// `GET /v1/tokens`.
 pub(crate) async fn list(app: ServerApp) -> ApiResult {
     let view = read_latest_state(&app).await?;
-    let now = Timestamp::from(SystemTime::now());
+    let now = clock::now();
     let tokens = view.records(TOKEN_PREFIX).filter_map(|(name, _)| {
         let accessor = &name[TOKEN_PREFIX.len()..];
         Some(describe(accessor, &Token::find(&view, accessor)?, now))
@@ -64,7 +63,7 @@ pub(crate) async fn list(app: ServerApp) -> ApiResult {
 pub(crate) async fn get(app: ServerApp, Path(accessor): Path<String>) -> ApiResult {
     let view = read_latest_state(&app).await?;
     let token = find(&view, &accessor)?;
-    let now = Timestamp::from(SystemTime::now());
+    let now = clock::now();
     Ok(json_response(&describe(&accessor, &token, now)))
 }
 
@@ -89,7 +88,7 @@ pub(crate) async fn create(app: ServerApp, request: Request) -> ApiResult {
             "there are {TOKENS_MAX} tokens, which is the maximum: revoke one first"
         )));
     }
-    let now = Timestamp::from(SystemTime::now());
+    let now = clock::now();
     let expires = request.ttl.map(|ttl| expiry(now, &ttl)).transpose()?;
     let mut random = [0; 20];
     let filled = SystemRandom::new().fill(&mut random);

@@ -1,7 +1,6 @@
 //! Finds out who sends a request, and whether the caller may do the route's action.
 
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -20,6 +19,7 @@ use crate::app::App;
 use crate::backend::Backend;
 use crate::error::{ApiError, ApiResult};
 use crate::handling::request_body::read_body;
+use crate::protocol::clock;
 
 /// Authorizes the requests of one server.
 #[derive(Clone)]
@@ -117,7 +117,7 @@ impl Authorization {
             Backend::Server(timeline) => self.app.identify(&**timeline, presented).await,
             Backend::Relay(upstream) => {
                 let found = self.app.relay_callers.find(upstream, presented).await;
-                found.map_err(|error| explain_refusal(error, presented, SystemTime::now().into()))
+                found.map_err(|error| explain_refusal(error, presented, clock::now()))
             }
         }
     }

@@ -11,7 +11,6 @@ use std::future::poll_fn;
 use std::io::{self, Write as _};
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, SystemTime};
 
@@ -23,6 +22,7 @@ use http::{Method, Request, Version};
 use http_body::Body as _;
 use httpdate::fmt_http_date;
 use hyper::body::Incoming;
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWriteExt, ReadBuf};
 use tokio::time::timeout;
 
@@ -59,15 +59,11 @@ impl Handover {
     }
 
     pub(crate) fn put(&self, response: Response) {
-        *self.slot() = Some(response);
+        *self.response.lock() = Some(response);
     }
 
     pub(crate) fn take(&self) -> Option<Response> {
-        self.slot().take()
-    }
-
-    fn slot(&self) -> MutexGuard<'_, Option<Response>> {
-        self.response.lock().unwrap_or_else(PoisonError::into_inner)
+        self.response.lock().take()
     }
 }
 

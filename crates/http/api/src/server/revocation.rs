@@ -12,7 +12,7 @@
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::Request;
@@ -20,7 +20,6 @@ use axum::response::Response;
 use bytes::Bytes;
 use http::StatusCode;
 use http_body::{Body as HttpBody, Frame, SizeHint};
-use tidings_event::Timestamp;
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -28,6 +27,7 @@ use crate::access::caller::{Caller, Revocation};
 use crate::app::App;
 use crate::backend::Backend;
 use crate::error::ApiResult;
+use crate::protocol::clock;
 use crate::protocol::response::Endless;
 use crate::resources::publish::is_line_stream;
 
@@ -128,7 +128,7 @@ pub(crate) async fn revoke_outdated_callers(app: Arc<App>) {
         }
         match &app.backend {
             Backend::Server(timeline) => {
-                let now = Timestamp::from(SystemTime::now());
+                let now = clock::now();
                 let view = timeline.state();
                 app.callers.revoke_outdated(&view, now);
                 app.jwt_callers.revoke_outdated(&**timeline, now);

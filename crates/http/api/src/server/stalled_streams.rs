@@ -17,13 +17,14 @@
 
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use axum::body::Body;
 use bytes::Bytes;
 use http_body::{Body as HttpBody, Frame, SizeHint};
+use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
@@ -83,10 +84,6 @@ struct GuardedState {
 
 struct GuardedBody(Arc<Mutex<GuardedState>>);
 
-fn lock(state: &Mutex<GuardedState>) -> MutexGuard<'_, GuardedState> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl HttpBody for GuardedBody {
     type Data = Bytes;
     type Error = axum::Error;
@@ -95,7 +92,7 @@ impl HttpBody for GuardedBody {
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         state.pending_since = None;
         if state.rest.is_empty() {
             let Some(body) = &mut state.body else {
@@ -116,7 +113,7 @@ impl HttpBody for GuardedBody {
     }
 
     fn size_hint(&self) -> SizeHint {
-        let state = lock(&self.0);
+        let state = self.0.lock();
         match &state.body {
             Some(body) if state.pending_since.is_none() => body.size_hint(),
             _ => SizeHint::default(),
@@ -137,7 +134,7 @@ async fn end_if_stalled(state: Weak<Mutex<GuardedState>>, guard: StallGuard) {
             return;
         };
         let now = Instant::now();
-        let mut state = lock(&shared);
+        let mut state = shared.lock();
         let due = state.pending_since.map(|since| since + guard.write_stall);
         match due {
             Some(due) if due <= now && is_ended => {

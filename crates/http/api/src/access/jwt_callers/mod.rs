@@ -12,9 +12,10 @@ mod jwt;
 mod key_set;
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use tidings_access::{
@@ -134,7 +135,7 @@ impl JwtCallers {
 
     /// Locks what is known, and updates it. The state is read under the lock, so it is never older than the last one.
     fn current(&self, timeline: &dyn Timeline) -> (MutexGuard<'_, Known>, Arc<StateView>) {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.lock();
         let view = timeline.state();
         let records = [ISSUER_PREFIX, POLICY_PREFIX].map(|kind| view.record_kind(kind));
         if known.records != records {

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, future};
 
@@ -15,6 +15,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use http_body_util::{BodyExt as _, Limited};
+use parking_lot::RwLock;
 use serde::de::DeserializeOwned;
 use tidings_api_types::inboxes::{InboxKeyList, RelayedDeliveries, RelayedResult, RelayedResults};
 use tidings_api_types::{ErrorBody, ErrorCode};
@@ -75,7 +76,7 @@ impl RelayInboxes {
         match read {
             Some(Ok(list)) => {
                 relay.use_keys(&list);
-                relay.set_version(list.version);
+                *relay.version.write() = list.version;
             }
             Some(Err(error)) if error.kind() != io::ErrorKind::NotFound => {
                 warn!(%error, "cannot read the stored keys of the inboxes: deliveries get 503 until a server sends them");
@@ -86,15 +87,12 @@ impl RelayInboxes {
     }
 
     pub(super) fn find(&self, name: &str) -> Option<Arc<Verifier>> {
-        let verifiers = self.verifiers.read();
-        (verifiers.unwrap_or_else(PoisonError::into_inner).get(name)).cloned()
+        self.verifiers.read().get(name).cloned()
     }
 
     /// The names of all inboxes, sorted.
     pub(super) fn names(&self) -> Vec<String> {
-        let verifiers = self.verifiers.read();
-        let verifiers = verifiers.unwrap_or_else(PoisonError::into_inner);
-        let mut names: Vec<String> = verifiers.keys().cloned().collect();
+        let mut names: Vec<String> = self.verifiers.read().keys().cloned().collect();
         names.sort_unstable();
         names
     }
@@ -153,11 +151,7 @@ impl RelayInboxes {
     }
 
     async fn fetch(&self) -> ApiResult<()> {
-        let version = self
-            .version
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone();
+        let version = self.version.read().clone();
         let request = ForwardRequest {
             method: Method::GET,
             target: format!("{KEYS_PATH}?version={version}"),
@@ -172,7 +166,7 @@ impl RelayInboxes {
         let (file, version) = (self.file.clone(), list.version.clone());
         let written = move || file.map_or(Ok(()), |file| write_keys(&file, &list));
         match (tokio::task::spawn_blocking(written).await).unwrap_or_else(|it| Err(it.into())) {
-            Ok(()) => self.set_version(version),
+            Ok(()) => *self.version.write() = version,
             // The next fetch tries again.
             Err(error) => warn_rarely!(
                 (),
@@ -186,14 +180,7 @@ impl RelayInboxes {
     fn use_keys(&self, list: &InboxKeyList) {
         let verifiers = list.inboxes.iter();
         let verifiers = verifiers.map(|keys| (keys.name.clone(), Arc::new(Verifier::new(keys))));
-        *self
-            .verifiers
-            .write()
-            .unwrap_or_else(PoisonError::into_inner) = verifiers.collect();
-    }
-
-    fn set_version(&self, version: String) {
-        *self.version.write().unwrap_or_else(PoisonError::into_inner) = version;
+        *self.verifiers.write() = verifiers.collect();
     }
 
     /// Sends lines of the spool to a server, and returns the result of each.

@@ -8,11 +8,12 @@
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tidings_api_types::ErrorCode;
 use tidings_api_types::inboxes::{DeliveryAccepted, RelayedResult};
@@ -76,10 +77,6 @@ struct Answers {
 /// Removes a sender from [`Waiting`] when its request ends.
 struct Wait<'a>(&'a Waiting, &'a str);
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// The ID of the inbox in a line of the spool.
 fn inbox_id_of(line: &[u8]) -> Option<String> {
     let (_, id) = fields_of(str::from_utf8(line).ok()?).find(|(name, _)| name == "InboxId")?;
@@ -88,7 +85,7 @@ fn inbox_id_of(line: &[u8]) -> Option<String> {
 
 impl Drop for Wait<'_> {
     fn drop(&mut self) {
-        lock(self.0).remove(self.1);
+        self.0.lock().remove(self.1);
     }
 }
 
@@ -152,7 +149,7 @@ impl DeliverySpool {
     /// # Errors
     /// 503 if the file of refused deliveries is full, and this inbox has added to it.
     pub(super) async fn check_room_for_refusals(&self, inbox: &Verifier) -> ApiResult<()> {
-        if !lock(&self.connector.refused_inboxes).contains(&inbox.id) {
+        if !self.connector.refused_inboxes.lock().contains(&inbox.id) {
             return Ok(());
         }
         let file = tokio::fs::metadata(self.config.directory.join(REJECTED_FILE)).await;
@@ -184,7 +181,7 @@ impl DeliverySpool {
             .await
             .map_err(|it| unwritten(error_chain(&it)))?;
         let waiting = &*self.connector.waiting;
-        lock(waiting).insert(id.to_owned(), None);
+        waiting.lock().insert(id.to_owned(), None);
         let _wait = Wait(waiting, id);
         let answers = outbox.submit(vec![line]).map_err(|error| match error {
             SubmitError::Failed { reason } => unwritten(reason),
@@ -192,7 +189,7 @@ impl DeliverySpool {
         })?;
         match answers.await.map_err(|it| unwritten(it.reason))?.pop() {
             Some(Answer::Rejected { code, message }) => Err(ApiError::new(code.into(), message)),
-            _ => Ok(lock(waiting).remove(id).flatten()),
+            _ => Ok(waiting.lock().remove(id).flatten()),
         }
     }
 }
@@ -213,8 +210,10 @@ impl Connector {
             .iter()
             .zip(&results)
             .filter(|(_, it)| it.accepted.is_none());
-        lock(&self.refused_inboxes).extend(refused.filter_map(|(line, _)| inbox_id_of(line)));
-        let mut waiting = lock(&self.waiting);
+        self.refused_inboxes
+            .lock()
+            .extend(refused.filter_map(|(line, _)| inbox_id_of(line)));
+        let mut waiting = self.waiting.lock();
         let answer = |result: RelayedResult| match (result.accepted, result.error) {
             (Some(accepted), _) => {
                 if let Some(slot) = waiting.get_mut(&accepted.id) {

@@ -1,15 +1,15 @@
 //! Maps deliveries on a server, and proposes their commands.
 
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::SystemTime;
+use std::sync::Arc;
 
 use futures_util::future::{join, join_all};
+use parking_lot::Mutex;
 use tidings_api_types::inboxes::{
     AcceptedDelivery, DeliveryAccepted, DeliveryResult, InboxDelivery,
 };
 use tidings_api_types::{ErrorCode, Extensible};
 use tidings_error_chain::error_chain;
-use tidings_event::{Limits, Timestamp};
+use tidings_event::Limits;
 use tidings_event_types::PayloadValidatorCache;
 use tidings_inboxes::{
     ActiveInbox, Delivery, DeliveryFailure, InboxCache, LastDeliveries, Publication,
@@ -24,6 +24,7 @@ use crate::access::denial_check::DenialCheck;
 use crate::app::permits::BlockingWork;
 use crate::backend::timeline::{CommandResult, ProposeFailure, Timeline};
 use crate::error::{ApiError, ApiResult, excerpt};
+use crate::protocol::clock;
 
 /// A larger body is verified and mapped on another thread, so that other requests do not wait for it.
 pub(crate) const INLINE_BYTES_MAX: usize = 64 << 10;
@@ -42,10 +43,6 @@ pub(crate) struct Store {
     validators: PayloadValidatorCache,
     /// Lets deliveries share their requests to the leader.
     barrier: DenialCheck,
-}
-
-pub(crate) fn now() -> Timestamp {
-    Timestamp::from(SystemTime::now())
 }
 
 pub(crate) fn no_inbox(name: &str) -> ApiError {
@@ -93,16 +90,16 @@ impl Store {
     }
 
     pub(super) fn set_limits(&self, limits: &Limits) {
-        *self.limits.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(limits.clone());
+        *self.limits.lock() = Arc::new(limits.clone());
     }
 
     fn limits(&self) -> Arc<Limits> {
-        Arc::clone(&self.limits.lock().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.limits.lock())
     }
 
     /// Finds an inbox in this server's copy of the state.
     pub(crate) fn find(&self, name: &str) -> Option<Arc<ActiveInbox>> {
-        self.cache.find(&self.timeline.state(), name, now())
+        self.cache.find(&self.timeline.state(), name, clock::now())
     }
 
     /// Waits until the state has every acknowledged change.
@@ -316,7 +313,7 @@ impl Store {
         let (view, mut stamper, limits) = (self.timeline.state(), self.stamper(), self.limits());
         let groups = self
             .work
-            .run(move || commands_to_sweep(&view, now(), &mut stamper, &limits));
+            .run(move || commands_to_sweep(&view, clock::now(), &mut stamper, &limits));
         let groups = groups.await.map_err(ApiError::internal)?;
         self.change_records(groups).await
     }
@@ -352,7 +349,7 @@ impl Store {
 
     fn stamper(&self) -> Stamper {
         let mut stamper = Stamper::new(self.node_name.as_str(), SOURCE, Ulid::generate().random());
-        stamper.set_time(now());
+        stamper.set_time(clock::now());
         stamper
     }
 }

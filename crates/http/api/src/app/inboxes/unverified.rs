@@ -6,8 +6,9 @@
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tidings_api_types::inboxes::INBOX_BODY_BYTES_MAX;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -51,7 +52,7 @@ impl UnverifiedBodies {
             bytes: 0,
             cancel: Arc::clone(&cancel),
         };
-        let mut uploads = self.lock();
+        let mut uploads = self.0.lock();
         let number = uploads.next_number;
         uploads.next_number += 1;
         uploads.by_number.insert(number, share);
@@ -62,10 +63,6 @@ impl UnverifiedBodies {
             budget: half.max(UNVERIFIED_BYTES_MIN),
             cancel,
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Uploads> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -106,7 +103,7 @@ impl Uploads {
 impl Upload<'_> {
     /// Sets how many bytes have arrived. That can cancel any upload, also this one.
     pub(crate) fn set_bytes(&self, bytes: usize) {
-        let mut uploads = self.all.lock();
+        let mut uploads = self.all.0.lock();
         let Some(share) = uploads.by_number.get_mut(&self.number) else {
             return;
         };
@@ -126,7 +123,7 @@ impl Upload<'_> {
 
 impl Drop for Upload<'_> {
     fn drop(&mut self) {
-        self.all.lock().remove(self.number);
+        self.all.0.lock().remove(self.number);
     }
 }
 
@@ -159,7 +156,7 @@ mod tests {
             assert!(!is_cancelled(&&sender));
             assert_eq!(strangers.iter().filter(is_cancelled).count(), 63);
             drop((strangers, sender));
-            assert_eq!(all.lock().bytes, 0);
+            assert_eq!(all.0.lock().bytes, 0);
         }
     }
 }

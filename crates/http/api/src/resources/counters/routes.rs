@@ -1,14 +1,11 @@
 //! `/v1/counters`: defines counters, and shows their numbers.
 
-use std::time::SystemTime;
-
 use axum::extract::{Path, RawQuery, Request};
 use tidings_api_types::counters::{Counter, CounterGroup, CounterList, CounterNumbers};
 use tidings_api_types::{Done, ErrorCode};
 use tidings_counters::{
     CounterDefinition, CounterError, CounterReport, StoredCounter, label_names,
 };
-use tidings_event::Timestamp;
 use tidings_timeline::CommandGroup;
 use tracing::info;
 
@@ -20,6 +17,7 @@ use crate::error::{ApiError, ApiResult, excerpt};
 use crate::handling::freshness::{read_latest_state, read_state};
 use crate::handling::propose::compare_and_set;
 use crate::handling::request_body::read_json;
+use crate::protocol::clock;
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::json_response;
 
@@ -87,10 +85,7 @@ pub(crate) async fn put(
         creator: identity.creator.clone(),
         after: view.index,
     };
-    if let Some(problem) = counter
-        .owner(&view, Timestamp::from(SystemTime::now()))
-        .problem
-    {
+    if let Some(problem) = counter.owner(&view, clock::now()).problem {
         return Err(invalid(format!(
             "the counter would get no events, because {problem}: use a token that may read them"
         )));

@@ -1,9 +1,10 @@
 //! Keeps a question that waits for the archive from delaying questions about recent events.
 
 use std::ops::Range;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tidings_event::{DigestFilter, Index, Timestamp};
 use tidings_history::Limit;
 use tidings_timeline::{
@@ -62,7 +63,7 @@ impl QuestionReader {
             return Ok(&*self.history);
         }
         self.limit.release_turn();
-        let mut slot = self.slot.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slot = self.slot.lock();
         if slot.kind == SlotKind::Local {
             match self.runtime.block_on(self.slots.acquire_for_archive()) {
                 Some(permit) => {

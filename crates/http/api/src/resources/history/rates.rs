@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use axum::extract::RawQuery;
 use serde_json::json;
@@ -18,6 +18,7 @@ use crate::access::caller::Caller;
 use crate::app::ServerApp;
 use crate::error::{ApiError, ApiResult};
 use crate::handling::filter_parameters::parse_filter;
+use crate::protocol::clock;
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::time_parameters::parse_time;
 
@@ -30,7 +31,7 @@ const TOPICS_MAX: usize = 32;
 
 pub(crate) async fn rates(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
     let query = QueryParameters::parse(query.as_deref());
-    let span = parse_span(&query, Timestamp::from(SystemTime::now()))?;
+    let span = parse_span(&query, clock::now())?;
     let filter = parse_filter(&query, &app, &caller).await?;
     let (event_times, timeline) = (Arc::clone(&app.event_times), app.state().timeline);
     // Rates have their own limits, on time and on the size of samples.

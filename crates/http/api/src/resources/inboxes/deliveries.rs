@@ -22,10 +22,10 @@ use super::relayed::read_encoded;
 use super::visible::{find, store_of};
 use crate::access::caller::Caller;
 use crate::app::ServerApp;
-use crate::app::inboxes::store::now;
 use crate::app::inboxes::store_with_leader;
 use crate::error::{ApiError, ApiResult, excerpt};
 use crate::handling::freshness::{read_latest_state, read_state};
+use crate::protocol::clock;
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::json_response;
 
@@ -186,11 +186,11 @@ pub(crate) async fn try_body(
             ..inbox.stored.clone()
         };
         let mapping = Ok(stored.compile()?);
-        inbox = Arc::new(ActiveInbox::new(stored, 0, mapping, &view, now()));
+        inbox = Arc::new(ActiveInbox::new(stored, 0, mapping, &view, clock::now()));
     }
     let delivery = Delivery::decode(&AcceptedDelivery {
         id: Ulid::generate().to_string(),
-        time: now(),
+        time: clock::now(),
         headers: trial.headers,
         body: trial.body,
         ..AcceptedDelivery::default()

@@ -18,12 +18,13 @@ use super::receive::DELIVERY_PREFIX;
 use super::visible::{find, store_of};
 use crate::access::caller::Caller;
 use crate::app::ServerApp;
-use crate::app::inboxes::store::{no_inbox, now};
+use crate::app::inboxes::store::no_inbox;
 use crate::error::{ApiError, ApiResult};
 use crate::handling::freshness::{read_latest_state, read_state};
 use crate::handling::inbox_address::inbox_origin;
 use crate::handling::propose::compare_and_set;
 use crate::handling::request_body::read_json;
+use crate::protocol::clock;
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::{json_response, set_no_store};
 
@@ -45,7 +46,7 @@ pub(crate) async fn list(
     let work = Arc::clone(&app.inboxes.work);
     // Compiling the mappings of all inboxes takes too long for this thread.
     let listing = work.run(move || {
-        let all = store.cache.all(&view, now()).into_iter();
+        let all = store.cache.all(&view, clock::now()).into_iter();
         let visible = all.filter(|it| caller.may_manage(it.stored.creator.as_ref()));
         let inboxes = visible.map(|inbox| describe(&app, &view, &inbox, &origin));
         json_response(&InboxList {
@@ -114,12 +115,12 @@ pub(crate) async fn put(
         mut inbox,
         mapping,
         generated,
-    } = StoredInbox::apply(&name, &change, before, now())?;
+    } = StoredInbox::apply(&name, &change, before, clock::now())?;
     inbox.owner.clone_from(&identity.accessor);
     inbox.creator.clone_from(&identity.creator);
     let mut group = CommandGroup::new();
     inbox.push_command(version, &mut group)?;
-    let inbox = ActiveInbox::new(inbox, version, Ok(mapping), &view, now());
+    let inbox = ActiveInbox::new(inbox, version, Ok(mapping), &view, clock::now());
     if !inbox.may_use_namespace() {
         return Err(invalid(format!(
             "the token may not publish in the namespace {:?}: give its own with --namespace",
@@ -175,7 +176,7 @@ async fn commit(app: &ServerApp, group: CommandGroup) -> ApiResult<()> {
 
 /// An inbox as lists show it.
 fn describe(app: &ServerApp, view: &StateView, inbox: &ActiveInbox, origin: &str) -> Inbox {
-    let (stored, now) = (&inbox.stored, now());
+    let (stored, now) = (&inbox.stored, clock::now());
     let times = stored.credentials.iter().filter_map(|it| it.until);
     let no_secret = stored.credentials.is_empty().then(|| {
         let name = &stored.name;

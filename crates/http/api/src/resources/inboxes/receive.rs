@@ -1,7 +1,7 @@
 //! `POST /v1/inbox/{name}`: authenticates a sender, and accepts its delivery.
 
 use std::io::Read as _;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Request, State};
@@ -9,6 +9,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use flate2::bufread::MultiGzDecoder;
 use http::{HeaderValue, StatusCode, header};
+use parking_lot::Mutex;
 use tidings_api_types::ErrorCode;
 use tidings_api_types::inboxes::{DeliveryAccepted, DeliveryResult, INBOX_BODY_BYTES_MAX};
 use tidings_event::Timestamp;
@@ -18,13 +19,14 @@ use ulid::Ulid;
 
 use crate::app::App;
 use crate::app::inboxes::KnownInbox;
-use crate::app::inboxes::store::{no_inbox, now};
+use crate::app::inboxes::store::no_inbox;
 use crate::app::inboxes::unverified::Upload;
 use crate::error::{ApiError, ApiResult};
 use crate::handling::request_body::{
     count_buffered, invalid_gzip, is_gzip, read_counted, unsupported_encoding,
 };
 use crate::metrics::BufferedBytes;
+use crate::protocol::clock;
 use crate::protocol::peer_address::PeerAddress;
 use crate::protocol::response::json_text_response;
 
@@ -76,8 +78,8 @@ fn unique_now() -> Timestamp {
     /// A clock that is further behind the last receipt was set back.
     const LEAD_MICROS_MAX: i64 = 1_000_000;
     static LAST: Mutex<i64> = Mutex::new(0);
-    let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
-    let micros = now().as_unix_micros();
+    let mut last = LAST.lock();
+    let micros = clock::now().as_unix_micros();
     let is_used = (0..LEAD_MICROS_MAX).contains(&(*last - micros));
     *last = if is_used { *last + 1 } else { micros };
     Timestamp::from_unix_micros(*last)

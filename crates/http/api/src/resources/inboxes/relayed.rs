@@ -17,10 +17,10 @@ use tidings_inboxes::{ActiveInbox, INBOX_PREFIX};
 use super::visible::store_of;
 use crate::access::caller::Caller;
 use crate::app::inboxes::spool::relayed_result;
-use crate::app::inboxes::store::now;
 use crate::app::{App, ServerApp};
 use crate::error::{ApiError, ApiResult};
 use crate::handling::request_body::read_body;
+use crate::protocol::clock;
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::{json_response, set_no_store};
 
@@ -55,7 +55,7 @@ pub(crate) async fn keys(app: ServerApp, caller: Caller, RawQuery(query): RawQue
     };
     if QueryParameters::parse(query.as_deref()).get("version") != Some(list.version.as_str()) {
         let listing = app.inboxes.work.run(move || {
-            let all = store.cache.all(&view, now());
+            let all = store.cache.all(&view, clock::now());
             let permitted = all.iter().filter(|inbox| may_relay(&grants, inbox));
             permitted.map(|inbox| inbox.keys()).collect()
         });

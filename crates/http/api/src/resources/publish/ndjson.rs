@@ -3,7 +3,6 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use std::time::SystemTime;
 
 use axum::body::Body;
 use axum::response::Response;
@@ -12,7 +11,7 @@ use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderValue, header};
 use http_body::{Body as HttpBody, Frame};
 use tidings_api_types::ErrorCode;
-use tidings_event::{NewEvent, Timestamp};
+use tidings_event::NewEvent;
 use tidings_event_types::PayloadValidators;
 use tidings_timeline::{CommandGroup, EncodedCommands, SequenceNumber, Stamper};
 use tokio::time::{Instant, Sleep, sleep, sleep_until};
@@ -26,6 +25,7 @@ use crate::backend::timeline::{CommandResult, ProposeFailure, Submitted};
 use crate::error::ApiError;
 use crate::handling::request_body::decode_error;
 use crate::metrics::BufferedBytes;
+use crate::protocol::clock;
 use crate::protocol::sequence_header::next_number;
 use crate::shutdown::ShutdownWatch;
 
@@ -279,7 +279,7 @@ impl LineResults {
 
     /// Splits received data into lines.
     fn receive(&mut self, data: &Bytes) {
-        let now = Timestamp::from(SystemTime::now());
+        let now = clock::now();
         self.stamper.set_time(now);
         self.validators = self.app.payload_validators();
         // Commands are longer than lines, because the stamper adds fields.

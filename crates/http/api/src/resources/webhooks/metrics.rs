@@ -3,7 +3,6 @@
 //! Thousands of them take long enough to delay other requests, so another thread describes them.
 
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use tidings_api_types::status::WebhooksStatus;
 use tidings_delivery::{BreakerState, RegisteredWebhook, WebhookState};
@@ -12,6 +11,7 @@ use tidings_prometheus::{Exposition, label};
 use tidings_timeline::StateView;
 
 use crate::error::{ApiError, ApiResult};
+use crate::protocol::clock;
 
 /// The number of webhooks, and the names of those that are not delivering.
 ///
@@ -56,10 +56,7 @@ fn describe(view: &StateView) -> WebhooksStatus {
 }
 
 fn append(view: &StateView, text: &mut Exposition) {
-    let (all, now) = (
-        RegisteredWebhook::all(view),
-        Timestamp::from(SystemTime::now()),
-    );
+    let (all, now) = (RegisteredWebhook::all(view), clock::now());
     type Number = fn(&RegisteredWebhook, &StateView, Timestamp) -> u64;
     let numbers: &[(&str, &str, Number)] = &[
         (

@@ -2,7 +2,7 @@
 
 pub(crate) mod metrics;
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use axum::extract::{Path, RawQuery, Request};
 use serde_json::json;
@@ -17,7 +17,6 @@ use tidings_delivery::{
     commands_to_register, commands_to_remove, commands_to_resend, commands_to_resolve_dead_letters,
     is_server_down,
 };
-use tidings_event::Timestamp;
 use tidings_timeline::{CommandGroup, Outcome, Rejection, StateView};
 use tokio::time::{Instant, sleep};
 use tracing::info;
@@ -31,6 +30,7 @@ use crate::handling::freshness::{read_latest_state, read_state};
 use crate::handling::item_list::ItemList;
 use crate::handling::propose::{propose, rejection_of};
 use crate::handling::request_body::{read_body, read_json};
+use crate::protocol::clock;
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::json_response;
 
@@ -97,7 +97,7 @@ pub(crate) async fn put(
             change.clone(),
             new_owner,
             new_only,
-            Timestamp::from(SystemTime::now()),
+            clock::now(),
         )?;
         let results = propose(&app, group).await?;
         if all_done(&results)? {
@@ -192,7 +192,7 @@ pub(crate) async fn deliveries(
         others: Vec::new(),
         find: Box::new(move |view, first| {
             let webhook = first_visible(view, &caller, first)?;
-            let now = Timestamp::from(SystemTime::now());
+            let now = clock::now();
             let status = webhook.delivery_status(view.index, now);
             Some((webhook.webhook.name, json!(status)))
         }),
@@ -248,7 +248,7 @@ pub(crate) async fn resend_attempt(
     let id = attempt_id(&id)?;
     for _ in 0..ATTEMPTS_MAX {
         let view = read_latest_state(&app).await?;
-        let now = Timestamp::from(SystemTime::now());
+        let now = clock::now();
         let name = find(&view, &caller, name.clone())?.webhook.name;
         let (group, events) = commands_to_resend(&view, &name, id, now)?;
         if all_done(&propose(&app, group).await?)? {
@@ -355,13 +355,8 @@ async fn resolve_dead_letters(
     for _ in 0..ATTEMPTS_MAX {
         let view = read_latest_state(app).await?;
         let name = find(&view, caller, name.clone())?.webhook.name;
-        let (group, events) = commands_to_resolve_dead_letters(
-            &view,
-            &name,
-            id,
-            send_again,
-            Timestamp::from(SystemTime::now()),
-        )?;
+        let (group, events) =
+            commands_to_resolve_dead_letters(&view, &name, id, send_again, clock::now())?;
         if group.is_empty() || all_done(&propose(app, group).await?)? {
             info!(
                 webhook = name,
@@ -394,7 +389,7 @@ pub(crate) async fn test(
     let test = WebhookTest {
         webhook: webhook.clone(),
         server: (!everywhere).then(|| this_server.clone()),
-        since: Timestamp::from(SystemTime::now()),
+        since: clock::now(),
     };
     let tester = |name, is_down| match is_down {
         true => Tester {

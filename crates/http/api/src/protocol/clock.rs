@@ -1,0 +1,10 @@
+//! The system's clock.
+
+use std::time::SystemTime;
+
+use tidings_event::Timestamp;
+
+/// The current time.
+pub(crate) fn now() -> Timestamp {
+    SystemTime::now().into()
+}
