@@ -139,6 +139,13 @@ impl ApiError {
         ApiError::new(ErrorCode::BodyTimeout, message)
     }
 
+    pub(crate) fn next_token_invalid() -> ApiError {
+        ApiError::new(
+            ErrorCode::NextTokenInvalid,
+            "invalid next_token: use the X-Nomad-NextToken header of the previous page, unchanged",
+        )
+    }
+
     pub(crate) fn body_too_large(limit: usize) -> ApiError {
         ApiError::new(
             ErrorCode::TransactionTooLarge,

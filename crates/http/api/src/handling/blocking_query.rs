@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use ulid::Ulid;
 
 use crate::app::{App, ServerApp};
-use crate::error::{ApiError, ApiResult};
+use crate::error::ApiResult;
 use crate::metrics::GaugeGuard;
 use crate::protocol::frame_lines::split_lines;
 use crate::protocol::query_parameters::QueryParameters;
@@ -31,31 +31,16 @@ pub(crate) struct BlockingQuery {
 
 impl BlockingQuery {
     /// Parses `index` and `wait`. The error messages are Nomad's.
-    pub(crate) fn parse(app: &App, query: &QueryParameters<'_>) -> ApiResult<BlockingQuery> {
+    pub(crate) fn parse(app: &App, query: &QueryParameters) -> ApiResult<BlockingQuery> {
         let wait_max = app.config.state.wait_max;
-        let wait = match query.get("wait") {
-            None => wait_max,
-            Some(text) => {
-                let wait = text.parse::<GoDuration>();
-                wait.map_err(|_| ApiError::new(ErrorCode::WaitInvalid, "Invalid wait time"))?
-                    .0
-            }
+        let wait = query.parsed("wait", ErrorCode::WaitInvalid, "Invalid wait time")?;
+        let wait = match wait {
+            Some(GoDuration(wait)) if !wait.is_zero() => wait.min(wait_max),
+            _ => wait_max,
         };
-        let index = match query.get("index") {
-            None => 0,
-            Some(text) => text
-                .parse()
-                .map_err(|_| ApiError::new(ErrorCode::IndexInvalid, "Invalid index"))?,
-        };
-        let wait = if wait.is_zero() {
-            wait_max
-        } else {
-            wait.min(wait_max)
-        };
-        Ok(BlockingQuery {
-            index: Index(index),
-            wait,
-        })
+        let index = query.parsed("index", ErrorCode::IndexInvalid, "Invalid index")?;
+        let index = Index(index.unwrap_or(0));
+        Ok(BlockingQuery { index, wait })
     }
 
     pub(crate) fn index(&self) -> Index {

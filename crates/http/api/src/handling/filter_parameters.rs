@@ -8,11 +8,11 @@ use tidings_event::{
 
 use crate::access::caller::Caller;
 use crate::app::App;
-use crate::error::{ApiError, ApiResult, excerpt};
+use crate::error::{ApiError, ApiResult};
 use crate::protocol::query_parameters::QueryParameters;
 
 /// Parses all parameters `topic`.
-pub(crate) fn parse_topics(query: &QueryParameters<'_>, topics_max: usize) -> ApiResult<TopicSet> {
+pub(crate) fn parse_topics(query: &QueryParameters, topics_max: usize) -> ApiResult<TopicSet> {
     let topics: Vec<&str> = query.all("topic").collect();
     if topics.len() > topics_max {
         return Err(ApiError::new(
@@ -27,7 +27,7 @@ pub(crate) fn parse_topics(query: &QueryParameters<'_>, topics_max: usize) -> Ap
 }
 
 /// Compiles the parameters `filter` and `search`, on a thread where a slow compilation delays no other request.
-pub(crate) async fn compile_filter(query: &QueryParameters<'_>) -> ApiResult<Option<Expression>> {
+pub(crate) async fn compile_filter(query: &QueryParameters) -> ApiResult<Option<Expression>> {
     let filter = query.get("filter").map(str::to_owned);
     let search = query.get("search").map(str::to_owned);
     if filter.is_none() && search.is_none() {
@@ -53,18 +53,14 @@ pub(crate) async fn compile_filter(query: &QueryParameters<'_>) -> ApiResult<Opt
 }
 
 /// Parses the parameter `severity`: the lowest severity of the events that a client wants.
-pub(crate) fn parse_severity(query: &QueryParameters<'_>) -> ApiResult<Severity> {
-    let severity = query
-        .get("severity")
-        .map(str::parse::<Severity>)
-        .transpose();
-    let severity =
-        severity.map_err(|error| ApiError::new(ErrorCode::SeverityInvalid, error.to_string()))?;
-    Ok(severity.unwrap_or_default())
+pub(crate) fn parse_severity(query: &QueryParameters) -> ApiResult<Severity> {
+    let severity = query.get("severity").map(str::parse::<Severity>);
+    let severity = severity.unwrap_or(Ok(Severity::default()));
+    severity.map_err(|error| ApiError::new(ErrorCode::SeverityInvalid, error.to_string()))
 }
 
 /// Parses the parameters `include` and `exclude`.
-pub(crate) fn parse_values(query: &QueryParameters<'_>) -> ApiResult<ValueFilter> {
+pub(crate) fn parse_values(query: &QueryParameters) -> ApiResult<ValueFilter> {
     let mut values = ValueFilter::default();
     (query.all("include").try_for_each(|it| values.include(it)))
         .and_then(|()| query.all("exclude").try_for_each(|it| values.exclude(it)))
@@ -73,17 +69,14 @@ pub(crate) fn parse_values(query: &QueryParameters<'_>) -> ApiResult<ValueFilter
 }
 
 /// Parses the parameter `summary`: whether each event or entry gets the field `Summary`.
-pub(crate) fn wants_summaries(query: &QueryParameters<'_>) -> ApiResult<bool> {
-    query.flag("summary").map_err(|value| {
-        let message = format!("summary={} is neither true nor false", excerpt(value));
-        ApiError::new(ErrorCode::SummaryInvalid, message)
-    })
+pub(crate) fn wants_summaries(query: &QueryParameters) -> ApiResult<bool> {
+    query.checked_flag("summary", ErrorCode::SummaryInvalid)
 }
 
 /// Parses the parameters that select events. The result has the current rules, and matches only
 /// events that the caller may see.
 pub(crate) async fn parse_filter(
-    query: &QueryParameters<'_>,
+    query: &QueryParameters,
     app: &App,
     caller: &Caller,
 ) -> ApiResult<Filter> {

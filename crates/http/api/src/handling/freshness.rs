@@ -29,15 +29,14 @@ pub(crate) enum Freshness {
 
 impl Freshness {
     /// Parses the parameters `stale` and `consistent`.
-    pub(crate) fn parse(query: &QueryParameters<'_>) -> ApiResult<Freshness> {
+    pub(crate) fn parse(query: &QueryParameters) -> ApiResult<Freshness> {
         // The message is Nomad's for `stale`. Nomad does not validate `consistent`.
-        let flag = |name: &str, code| match query.first(name) {
-            None | Some("false") => Ok(false),
-            Some("" | "true") => Ok(true),
-            Some(_) => Err(ApiError::new(
-                code,
-                format!("Expect `true` or `false` for `{name}` query string parameter"),
-            )),
+        let flag = |name: &str, code| {
+            let message =
+                format_args!("Expect `true` or `false` for `{name}` query string parameter");
+            query
+                .boolean(name, code, message)
+                .map(|it| it == Some(true))
         };
         match (
             flag("stale", ErrorCode::StaleInvalid)?,
@@ -84,9 +83,11 @@ pub(crate) fn check_has_history(app: &ServerApp) -> ApiResult<()> {
 }
 
 /// Returns the state as fresh as the query string requires.
-pub(crate) async fn read_state(app: &ServerApp, query: Option<&str>) -> ApiResult<Arc<StateView>> {
-    let query = QueryParameters::parse(query);
-    Freshness::parse(&query)?.wait(app).await?;
+pub(crate) async fn read_state(
+    app: &ServerApp,
+    query: &QueryParameters,
+) -> ApiResult<Arc<StateView>> {
+    Freshness::parse(query)?.wait(app).await?;
     Ok(app.state())
 }
 
@@ -111,13 +112,11 @@ pub(crate) fn with_index_headers(
     let silence = silence.unwrap_or_else(|| app.started.elapsed());
     let silence_ms = u64::try_from(silence.as_millis()).unwrap_or(u64::MAX);
     headers.insert("x-nomad-lastcontact", HeaderValue::from(silence_ms));
+    let has_leader = app.timeline.has_leader();
+    let knows_leader = if has_leader { "true" } else { "false" };
     headers.insert(
         "x-nomad-knownleader",
-        HeaderValue::from_static(if app.timeline.has_leader() {
-            "true"
-        } else {
-            "false"
-        }),
+        HeaderValue::from_static(knows_leader),
     );
     headers.insert("x-tidings-index", HeaderValue::from(view.index.get()));
     set_timeline_header(headers, view.timeline);

@@ -12,7 +12,6 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use futures_util::stream::{self, StreamExt as _};
 use http::{HeaderValue, header};
 use serde_json::Value;
-use tidings_api_types::ErrorCode;
 use tidings_timeline::StateView;
 
 use crate::app::ServerApp;
@@ -51,26 +50,14 @@ struct Items {
 }
 
 impl ItemList {
-    pub(crate) async fn respond(self, app: ServerApp, query: Option<&str>) -> ApiResult {
-        let query = QueryParameters::parse(query);
-        let per_page = query.get("per_page").map(str::parse::<i32>).transpose();
-        let per_page = per_page.map_err(|_| {
-            ApiError::new(
-                ErrorCode::PerPageInvalid,
-                "Expect a number for `per_page` query string parameter",
-            )
-        })?;
-        let per_page = per_page.and_then(|count| usize::try_from(count).ok());
+    pub(crate) async fn respond(self, app: ServerApp, query: &QueryParameters) -> ApiResult {
+        let per_page = query.per_page()?;
         let token = BASE64_URL_SAFE_NO_PAD.decode(query.get("next_token").unwrap_or_default());
         let first = token.ok().and_then(|name| String::from_utf8(name).ok());
-        let first = first.ok_or_else(|| {
-            ApiError::new(ErrorCode::NextTokenInvalid,
-                "invalid next_token: use the X-Nomad-NextToken header of the previous page, unchanged",
-            )
-        })?;
-        Freshness::parse(&query)?.wait(&app).await?;
+        let first = first.ok_or_else(ApiError::next_token_invalid)?;
+        Freshness::parse(query)?.wait(&app).await?;
         let mut items = Items::new(self, &first);
-        if let Some(per_page) = per_page.filter(|count| *count > 0) {
+        if let Some(per_page) = per_page {
             let items_max = per_page.min(PAGE_ITEMS_MAX);
             let bytes_max = app.config.state.page_bytes_max;
             let (mut text, is_end) = items.read(&app.state(), items_max, bytes_max);

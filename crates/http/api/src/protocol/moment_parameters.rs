@@ -10,7 +10,7 @@ use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::time_parameters::parse_time;
 
 /// The moment in the parameter `name`, if there is one. Digits alone are an index.
-pub(crate) fn parse_moment(query: &QueryParameters<'_>, name: &str) -> ApiResult<Option<Moment>> {
+pub(crate) fn parse_moment(query: &QueryParameters, name: &str) -> ApiResult<Option<Moment>> {
     let Some(text) = query.first(name) else {
         return Ok(None);
     };

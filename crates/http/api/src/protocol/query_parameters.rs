@@ -1,20 +1,24 @@
-use std::borrow::Cow;
+use std::convert::Infallible;
+use std::fmt::Display;
+use std::str::FromStr;
 
+use axum::extract::FromRequestParts;
+use http::request::Parts;
 use percent_encoding::percent_decode_str;
 use tidings_api_types::ErrorCode;
 
-use crate::error::{ApiError, ApiResult};
+use crate::error::{ApiError, ApiResult, excerpt};
 
 /// The decoded parameters of a query string, in their order.
 ///
 /// Parsed like in Go: `+` is a space, names may repeat, and a name without `=` has an empty value.
 #[derive(Debug, Default)]
-pub(crate) struct QueryParameters<'a> {
-    pairs: Vec<(Cow<'a, str>, Cow<'a, str>)>,
+pub(crate) struct QueryParameters {
+    pairs: Vec<(String, String)>,
 }
 
-impl<'a> QueryParameters<'a> {
-    pub(crate) fn parse(query: Option<&'a str>) -> QueryParameters<'a> {
+impl QueryParameters {
+    pub(crate) fn parse(query: Option<&str>) -> QueryParameters {
         let pairs = query
             .unwrap_or_default()
             .split('&')
@@ -57,6 +61,17 @@ impl<'a> QueryParameters<'a> {
         }
     }
 
+    /// Parses a flag like [`flag`](Self::flag).
+    ///
+    /// # Errors
+    /// `code` for another value.
+    pub(crate) fn checked_flag(&self, name: &str, code: ErrorCode) -> ApiResult<bool> {
+        self.flag(name).map_err(|value| {
+            let message = format!("{name}={} is neither true nor false", excerpt(value));
+            ApiError::new(code, message)
+        })
+    }
+
     /// Parses a flag that does not accept `0` and `1`.
     ///
     /// # Errors
@@ -67,23 +82,83 @@ impl<'a> QueryParameters<'a> {
         code: ErrorCode,
         meaning: &str,
     ) -> ApiResult<bool> {
+        let message = format_args!("{name} is neither true nor false: true {meaning}");
+        Ok(self.boolean(name, code, message)?.unwrap_or(false))
+    }
+
+    /// Parses `true` or `false`. A name without a value is true.
+    ///
+    /// # Errors
+    /// `code` and `message` for another value.
+    pub(crate) fn boolean(
+        &self,
+        name: &str,
+        code: ErrorCode,
+        message: impl Display,
+    ) -> ApiResult<Option<bool>> {
         match self.first(name) {
-            None | Some("false") => Ok(false),
-            Some("" | "true") => Ok(true),
-            Some(_) => Err(ApiError::new(
-                code,
-                format!("{name} is neither true nor false: true {meaning}"),
-            )),
+            None => Ok(None),
+            Some("false") => Ok(Some(false)),
+            Some("" | "true") => Ok(Some(true)),
+            Some(_) => Err(ApiError::new(code, message.to_string())),
         }
+    }
+
+    /// Parses the value of `name`; `None` if it is absent or empty.
+    ///
+    /// # Errors
+    /// `code` and `message` if the value is not a `T`.
+    pub(crate) fn parsed<T: FromStr>(
+        &self,
+        name: &str,
+        code: ErrorCode,
+        message: &str,
+    ) -> ApiResult<Option<T>> {
+        let parsed = self.get(name).map(str::parse).transpose();
+        parsed.map_err(|_| ApiError::new(code, message))
+    }
+
+    /// Converts the value of `name`; `None` if it is absent or empty.
+    ///
+    /// # Errors
+    /// `code` if `convert` rejects the value. The message is "NAME=VALUE is not EXPECTED".
+    pub(crate) fn converted<T>(
+        &self,
+        name: &str,
+        code: ErrorCode,
+        expected: &str,
+        convert: impl FnOnce(&str) -> Option<T>,
+    ) -> ApiResult<Option<T>> {
+        let Some(text) = self.get(name) else {
+            return Ok(None);
+        };
+        let message = || format!("{name}={} is not {expected}", excerpt(text));
+        let value = convert(text).ok_or_else(|| ApiError::new(code, message()))?;
+        Ok(Some(value))
+    }
+
+    /// Parses Nomad's `per_page`; `None` unless it is positive.
+    pub(crate) fn per_page(&self) -> ApiResult<Option<usize>> {
+        let message = "Expect a number for `per_page` query string parameter";
+        let count: Option<i32> = self.parsed("per_page", ErrorCode::PerPageInvalid, message)?;
+        Ok(count.filter(|it| *it > 0).map(|it| it as usize))
     }
 }
 
-fn decode(text: &str) -> Cow<'_, str> {
-    if !text.contains(['+', '%']) {
-        return Cow::Borrowed(text);
+impl<S: Sync> FromRequestParts<S> for QueryParameters {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
+        Ok(QueryParameters::parse(parts.uri.query()))
     }
+}
+
+fn decode(text: &str) -> String {
     let spaced = text.replace('+', " ");
-    Cow::Owned(percent_decode_str(&spaced).decode_utf8_lossy().into_owned())
+    match spaced.contains('%') {
+        true => percent_decode_str(&spaced).decode_utf8_lossy().into_owned(),
+        false => spaced,
+    }
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use crate::protocol::clock;
 use crate::protocol::query_parameters::QueryParameters;
 
 /// The time in the parameter `name`, if there is one.
-pub(crate) fn parse_time(query: &QueryParameters<'_>, name: &str) -> ApiResult<Option<Timestamp>> {
+pub(crate) fn parse_time(query: &QueryParameters, name: &str) -> ApiResult<Option<Timestamp>> {
     let Some(typed) = parse_typed(query, name)? else {
         return Ok(None);
     };
@@ -25,7 +25,7 @@ pub(crate) fn parse_time(query: &QueryParameters<'_>, name: &str) -> ApiResult<O
 }
 
 /// The range from `since` to `until`. Without one of them, it is open at that end.
-pub(crate) fn parse_time_range(query: &QueryParameters<'_>) -> ApiResult<Range<Timestamp>> {
+pub(crate) fn parse_time_range(query: &QueryParameters) -> ApiResult<Range<Timestamp>> {
     let (since, until) = (parse_typed(query, "since")?, parse_typed(query, "until")?);
     let zone = parse_zone(query, &[since, until])?;
     let (since, until) = resolve_range(since, until, parse_now(query)?, &zone)
@@ -33,7 +33,7 @@ pub(crate) fn parse_time_range(query: &QueryParameters<'_>) -> ApiResult<Range<T
     Ok(since.unwrap_or(Timestamp::MIN)..until.unwrap_or(Timestamp::MAX))
 }
 
-fn parse_typed(query: &QueryParameters<'_>, name: &str) -> ApiResult<Option<TypedTime>> {
+fn parse_typed(query: &QueryParameters, name: &str) -> ApiResult<Option<TypedTime>> {
     let parse = |text: &str| {
         text.parse::<TypedTime>().map_err(|error| {
             let message = format!("{name}={}: {error}", excerpt(text));
@@ -43,7 +43,7 @@ fn parse_typed(query: &QueryParameters<'_>, name: &str) -> ApiResult<Option<Type
     query.get(name).map(parse).transpose()
 }
 
-fn parse_now(query: &QueryParameters<'_>) -> ApiResult<Timestamp> {
+fn parse_now(query: &QueryParameters) -> ApiResult<Timestamp> {
     match query.get("now") {
         None => Ok(clock::now()),
         Some(text) => text
@@ -53,7 +53,7 @@ fn parse_now(query: &QueryParameters<'_>) -> ApiResult<Timestamp> {
 }
 
 /// The zone of these times. If none is local, a server without a database of time zones can read them too.
-fn parse_zone(query: &QueryParameters<'_>, times: &[Option<TypedTime>]) -> ApiResult<TimeZone> {
+fn parse_zone(query: &QueryParameters, times: &[Option<TypedTime>]) -> ApiResult<TimeZone> {
     let is_needed = times.iter().flatten().any(|time| time.is_local());
     let Some(text) = query.get("tz").filter(|_| is_needed) else {
         return Ok(TimeZone::UTC);

@@ -34,8 +34,12 @@ const TOKEN_CHECK_BYTES_MAX: usize = 4_096;
 
 /// `POST /v1/apps/{id}/check`, for relays: the body is a token. An empty body asks whether the application, whose token
 /// the relay has checked before, still has the same permissions.
-pub(crate) async fn check(app: ServerApp, Path(id): Path<String>, request: Request) -> ApiResult {
-    let query = QueryParameters::parse(request.uri().query());
+pub(crate) async fn check(
+    app: ServerApp,
+    Path(id): Path<String>,
+    query: QueryParameters,
+    request: Request,
+) -> ApiResult {
     let knows_policies = query.flag(POLICIES_PARAMETER) == Ok(true);
     let presented = read_body(&app, request.into_body(), TOKEN_CHECK_BYTES_MAX).await?;
     let view = app.state();

@@ -1,6 +1,6 @@
 //! `/v1/catalog`: the event types that programs registered, and those of GlusterFS.
 
-use axum::extract::{Path, RawQuery, Request};
+use axum::extract::{Path, Request};
 use serde_json::{Value, json};
 use tidings_api_types::{Done, ErrorCode};
 use tidings_event::{NewEvent, OwnedNewEvent, Rule};
@@ -13,7 +13,7 @@ use tidings_timeline::StateView;
 use tracing::info;
 
 use crate::app::ServerApp;
-use crate::error::{ApiError, ApiResult, excerpt};
+use crate::error::{ApiError, ApiResult};
 use crate::handling::freshness::{read_latest_state, read_state};
 use crate::handling::item_list::ItemList;
 use crate::handling::propose::change_records;
@@ -24,14 +24,10 @@ use crate::protocol::response::json_response;
 /// `GET /v1/catalog`; with `checked=true` only the types that relays need. Types have their rules only with `rules=true`,
 /// because relays and command lines of earlier versions reject unknown fields. Relays get more than the basic part of
 /// rules only with `whole_rules=true`, for the same reason.
-pub(crate) async fn list(app: ServerApp, RawQuery(query): RawQuery) -> ApiResult {
-    let parameters = QueryParameters::parse(query.as_deref());
-    let is_checked = parameters.first("checked") == Some("true");
-    let with_rules = parameters.flag("rules").map_err(|value| {
-        let message = format!("rules={} is neither true nor false", excerpt(value));
-        ApiError::new(ErrorCode::FlagInvalid, message)
-    })?;
-    let wants_basic_rules = is_checked && parameters.first("whole_rules") != Some("true");
+pub(crate) async fn list(app: ServerApp, query: QueryParameters) -> ApiResult {
+    let is_checked = query.first("checked") == Some("true");
+    let with_rules = query.checked_flag("rules", ErrorCode::FlagInvalid)?;
+    let wants_basic_rules = is_checked && query.first("whole_rules") != Some("true");
     let gluster = || Catalog::get().iter().collect::<Vec<_>>();
     let list = ItemList {
         property: "Types",
@@ -49,7 +45,7 @@ pub(crate) async fn list(app: ServerApp, RawQuery(query): RawQuery) -> ApiResult
             Some((name, json!(found)))
         }),
     };
-    list.respond(app, query.as_deref()).await
+    list.respond(app, &query).await
 }
 
 /// The first wanted type whose name is not less than this one.
@@ -72,9 +68,9 @@ fn find(
 pub(crate) async fn get(
     app: ServerApp,
     Path((topic, r#type)): Path<(String, String)>,
-    RawQuery(query): RawQuery,
+    query: QueryParameters,
 ) -> ApiResult {
-    let view = read_state(&app, query.as_deref()).await?;
+    let view = read_state(&app, &query).await?;
     let record = view.record(&type_record_name(&topic, &r#type));
     let found = record.and_then(|record| serde_json::from_slice(&record.value).ok());
     let found: RegisteredType = found.ok_or_else(|| not_registered(&topic, &r#type))?;

@@ -1,6 +1,6 @@
 //! `GET /v1/events/{index}/reporters`: the nodes that reported an event.
 
-use axum::extract::{Path, RawQuery};
+use axum::extract::Path;
 use tidings_api_types::ErrorCode;
 use tidings_api_types::reporters::{Reporter, Reporters};
 use tidings_event::Index;
@@ -8,15 +8,16 @@ use tidings_event::Index;
 use crate::app::ServerApp;
 use crate::error::{ApiError, ApiResult};
 use crate::handling::freshness::read_state;
+use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::json_response;
 
 /// Lists the nodes, the first reporter first.
 pub(crate) async fn get(
     app: ServerApp,
     Path(index): Path<String>,
-    RawQuery(query): RawQuery,
+    query: QueryParameters,
 ) -> ApiResult {
-    let view = read_state(&app, query.as_deref()).await?;
+    let view = read_state(&app, &query).await?;
     let index: u64 = index.parse().map_err(|_| {
         ApiError::new(
             ErrorCode::IndexInvalid,

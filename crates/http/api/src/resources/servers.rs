@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use axum::extract::{Path, RawQuery};
+use axum::extract::Path;
 use axum::response::Response;
 use tidings_api_types::cluster::servers::{
     Addresses, Server, ServerAddress, ServerChangeResult, ServerDetails, ServerList,
@@ -67,8 +67,7 @@ pub(crate) async fn remove(app: ServerApp, Path(name): Path<String>) -> ApiResul
 }
 
 /// `POST /v1/servers/transfer-leader`.
-pub(crate) async fn transfer_leader(app: ServerApp, RawQuery(query): RawQuery) -> ApiResult {
-    let query = QueryParameters::parse(query.as_deref());
+pub(crate) async fn transfer_leader(app: ServerApp, query: QueryParameters) -> ApiResult {
     let to = query.get("to").map(|name| check_name(name.to_owned()));
     change(&app, ServerChange::TransferLeader(to.transpose()?)).await
 }

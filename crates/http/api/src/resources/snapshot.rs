@@ -13,7 +13,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::extract::RawQuery;
 use axum::response::Response;
 use bytes::{Bytes, BytesMut};
 use futures_util::stream;
@@ -69,18 +68,12 @@ impl Saving {
 }
 
 /// `GET /v1/snapshot`.
-pub(crate) async fn save(app: ServerApp, RawQuery(query): RawQuery) -> ApiResult {
-    let query = QueryParameters::parse(query.as_deref());
+pub(crate) async fn save(app: ServerApp, query: QueryParameters) -> ApiResult {
     let freshness = Freshness::parse(&query)?;
-    let history = match query.first("history") {
-        None | Some("" | "true") => SaveHistory::Included,
-        Some("false") => SaveHistory::Omitted,
-        Some(_) => {
-            return Err(ApiError::new(
-                ErrorCode::HistoryInvalid,
-                "history is neither true, which is the default, nor false, which leaves it out: use one of them",
-            ));
-        }
+    let message = "history is neither true, which is the default, nor false, which leaves it out: use one of them";
+    let history = match query.boolean("history", ErrorCode::HistoryInvalid, message)? {
+        None | Some(true) => SaveHistory::Included,
+        Some(false) => SaveHistory::Omitted,
     };
     let Ok(permit) = Arc::clone(&app.permits.snapshot_saves).try_acquire_owned() else {
         return Err(ApiError::overloaded(format!(
@@ -129,17 +122,11 @@ pub(crate) async fn save(app: ServerApp, RawQuery(query): RawQuery) -> ApiResult
 }
 
 /// `POST /v1/snapshot`.
-pub(crate) async fn restore(app: ServerApp, RawQuery(query): RawQuery, body: Body) -> ApiResult {
-    let query = QueryParameters::parse(query.as_deref());
-    let scope = match query.first("any_timeline") {
-        None | Some("false") => RestoreScope::OwnTimeline,
-        Some("" | "true") => RestoreScope::AnyTimeline,
-        Some(_) => {
-            return Err(ApiError::new(
-                ErrorCode::AnyTimelineInvalid,
-                "any_timeline is neither false, which is the default, nor true, which accepts a snapshot of another timeline: use one of them",
-            ));
-        }
+pub(crate) async fn restore(app: ServerApp, query: QueryParameters, body: Body) -> ApiResult {
+    let message = "any_timeline is neither false, which is the default, nor true, which accepts a snapshot of another timeline: use one of them";
+    let scope = match query.boolean("any_timeline", ErrorCode::AnyTimelineInvalid, message)? {
+        None | Some(false) => RestoreScope::OwnTimeline,
+        Some(true) => RestoreScope::AnyTimeline,
     };
     let Ok(permit) = Arc::clone(&app.permits.snapshot_restores).try_acquire_owned() else {
         return Err(ApiError::overloaded(

@@ -126,8 +126,7 @@ pub(crate) async fn revoke(app: ServerApp, Path(accessor): Path<String>) -> ApiR
 }
 
 /// `POST /v1/tokens/check`, for relays: the body is the token of a client. The response is `null` if it is invalid.
-pub(crate) async fn check(app: ServerApp, request: Request) -> ApiResult {
-    let query = QueryParameters::parse(request.uri().query());
+pub(crate) async fn check(app: ServerApp, query: QueryParameters, request: Request) -> ApiResult {
     if query.flag(UNGUARDED_PARAMETER) == Ok(true) && !app.authorizer.requires_token() {
         let unlimited = CheckedCaller::from(&Identity::unlimited());
         return Ok(json_response(&unlimited));

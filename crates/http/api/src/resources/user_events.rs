@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::extract::{Path, RawQuery, State};
+use axum::extract::{Path, State};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
@@ -61,14 +61,13 @@ pub(crate) async fn fire(
     State(app): State<Arc<App>>,
     caller: Caller,
     Path(name): Path<String>,
-    RawQuery(query): RawQuery,
+    query: QueryParameters,
     body: Body,
 ) -> ApiResult {
     if !may(&caller, Permission::Publish, &name) {
         return Err(ApiError::permission_denied());
     }
     let pool = require_pool(&app)?;
-    let query = QueryParameters::parse(query.as_deref());
     if let Some(filter) = UNSUPPORTED_FILTERS
         .iter()
         .find(|filter| query.get(filter).is_some())
@@ -120,10 +119,9 @@ fn record_as(app: &Arc<App>, caller: &Caller) -> RecordEvent {
 pub(crate) async fn list(
     State(app): State<Arc<App>>,
     caller: Caller,
-    RawQuery(query): RawQuery,
+    query: QueryParameters,
 ) -> ApiResult {
     let pool = require_pool(&app)?;
-    let query = QueryParameters::parse(query.as_deref());
     let name = query.get("name");
     // Also if there is no event to check.
     caller.will_apply();

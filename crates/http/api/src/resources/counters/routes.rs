@@ -1,6 +1,6 @@
 //! `/v1/counters`: defines counters, and shows their numbers.
 
-use axum::extract::{Path, RawQuery, Request};
+use axum::extract::{Path, Request};
 use tidings_api_types::counters::{Counter, CounterGroup, CounterList, CounterNumbers};
 use tidings_api_types::{Done, ErrorCode};
 use tidings_counters::{
@@ -22,8 +22,8 @@ use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::json_response;
 
 /// `GET /v1/counters`.
-pub(crate) async fn list(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
-    read_state(&app, query.as_deref()).await?;
+pub(crate) async fn list(app: ServerApp, caller: Caller, query: QueryParameters) -> ApiResult {
+    read_state(&app, &query).await?;
     let counters = visible_counters(&app, &caller).await?;
     let counters = counters.iter().map(|it| describe(it, &caller)).collect();
     Ok(json_response(&CounterList { counters }))
@@ -34,9 +34,9 @@ pub(crate) async fn get(
     app: ServerApp,
     caller: Caller,
     Path(name): Path<String>,
-    RawQuery(query): RawQuery,
+    query: QueryParameters,
 ) -> ApiResult {
-    read_state(&app, query.as_deref()).await?;
+    read_state(&app, &query).await?;
     respond_with_groups(&app, &caller, &name).await
 }
 
@@ -45,10 +45,10 @@ pub(crate) async fn put(
     app: ServerApp,
     caller: Caller,
     Path(name): Path<String>,
-    RawQuery(query): RawQuery,
+    query: QueryParameters,
     request: Request,
 ) -> ApiResult {
-    let is_new_only = QueryParameters::parse(query.as_deref()).strict_flag(
+    let is_new_only = query.strict_flag(
         "new",
         ErrorCode::NewInvalid,
         "adds a counter, but does not replace another one",

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use axum::extract::{RawQuery, Request};
+use axum::extract::Request;
 use http::HeaderValue;
 use serde_json::json;
 use serde_json::value::to_raw_value;
@@ -20,6 +20,7 @@ use crate::error::{ApiError, ApiResult};
 use crate::handling::freshness::{read_latest_state, read_state};
 use crate::handling::propose::{compare_and_set, propose};
 use crate::handling::request_body::read_json;
+use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::json_text_response;
 
 /// Name of the record that has the settings as JSON. Stored in the timeline, so it must not change.
@@ -39,14 +40,14 @@ const TOPIC: &str = "Gluster";
 const ALL_EVENTS: &str = "*";
 
 /// `GET /v1/gluster/settings`.
-pub(crate) async fn get(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
+pub(crate) async fn get(app: ServerApp, caller: Caller, query: QueryParameters) -> ApiResult {
     // Relays apply the settings, whatever else their tokens permit.
     if !caller.has_right(Right::Servers, Level::Read)
         && !caller.has_right(Right::Agents, Level::Write)
     {
         return Err(ApiError::permission_denied());
     }
-    let view = read_state(&app, query.as_deref()).await?;
+    let view = read_state(&app, &query).await?;
     let mut response = respond(&read_settings(&view)?.1)?;
     let grants = caller.grants();
     if !grants.permits(Permission::Publish, DEFAULT_NAMESPACE, MAIN_TOPIC, "") {

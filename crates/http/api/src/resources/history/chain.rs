@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use axum::extract::RawQuery;
 use tidings_api_types::ErrorCode;
 use tidings_api_types::cluster::history_chain::{ChainLink, ChainPart, HistoryHead};
 use tidings_event::Index;
@@ -61,18 +60,10 @@ pub(crate) async fn seal(app: ServerApp) -> ApiResult {
 }
 
 /// `GET /v1/history/chain`.
-pub(crate) async fn links(app: ServerApp, RawQuery(query): RawQuery) -> ApiResult {
-    let query = QueryParameters::parse(query.as_deref());
-    let from = match query.get("from").map(str::parse::<u64>) {
-        None => 0,
-        Some(Ok(from)) => from,
-        Some(Err(_)) => {
-            return Err(ApiError::new(
-                ErrorCode::IndexInvalid,
-                "from is not a number: use the index of a frame",
-            ));
-        }
-    };
+pub(crate) async fn links(app: ServerApp, query: QueryParameters) -> ApiResult {
+    let message = "from is not a number: use the index of a frame";
+    let from = query.parsed("from", ErrorCode::IndexInvalid, message)?;
+    let from: u64 = from.unwrap_or(0);
     let state = app.state();
     let chain = chain(&state)?;
     let links = chain.links.iter().filter(|link| link.index.get() >= from);

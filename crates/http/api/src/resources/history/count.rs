@@ -1,10 +1,9 @@
 //! `GET /v1/history/count`.
 
 use std::io::Write as _;
+use std::num::NonZeroUsize;
 use std::ops::Range;
-use std::str::FromStr;
 
-use axum::extract::RawQuery;
 use serde_json::Value;
 use tidings_api_types::ErrorCode;
 use tidings_event::{GroupField, Index};
@@ -16,22 +15,17 @@ use super::questions::ask;
 use super::searched::{begin_object, find_notice, respond};
 use crate::access::caller::Caller;
 use crate::app::ServerApp;
-use crate::error::{ApiError, ApiResult, excerpt};
+use crate::error::ApiResult;
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::time_parameters::parse_time;
 
-pub(crate) async fn count(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
-    let query = QueryParameters::parse(query.as_deref());
+pub(crate) async fn count(app: ServerApp, caller: Caller, query: QueryParameters) -> ApiResult {
     let grouping = Grouping {
         by: parse_fields(&query)?,
         steps: parse_steps(&query)?,
     };
-    let top = parse_number::<std::num::NonZeroUsize>(
-        &query,
-        "top",
-        ErrorCode::TopInvalid,
-        "a number from 1 on",
-    )?;
+    let number = |text: &str| text.parse::<NonZeroUsize>().ok();
+    let top = query.converted("top", ErrorCode::TopInvalid, "a number from 1 on", number)?;
     let (after, frames) = parse_frames(&query)?;
     let timeout = parse_timeout(&query)?;
     let mut question = parse_question(&query, &app, &caller).await?;
@@ -41,58 +35,33 @@ pub(crate) async fn count(app: ServerApp, caller: Caller, RawQuery(query): RawQu
         let notice = find_notice(past, &question, &searched, groups.is_empty(), limit)?;
         // A client can add up several responses only if they have all groups.
         let top = top.filter(|_| searched.is_complete && after.is_none());
+        let top = top.map_or(usize::MAX, usize::from);
         let mut json = begin_object(&searched, notice);
-        push_groups(
-            &mut json,
-            &grouping,
-            &groups,
-            top.map_or(usize::MAX, usize::from),
-        );
+        push_groups(&mut json, &grouping, &groups, top);
         Ok(json)
     });
     Ok(respond(&app, app.permits.list_body(json.await?)?))
 }
 
-fn parse_steps(query: &QueryParameters<'_>) -> ApiResult<Option<Steps>> {
+fn parse_steps(query: &QueryParameters) -> ApiResult<Option<Steps>> {
     let origin = parse_time(query, "origin")?.unwrap_or_default();
-    let Some(text) = query.get("step") else {
-        return Ok(None);
-    };
-    let step = parse_duration(text).filter(|step| step.subsec_nanos() == 0 && !step.is_zero());
-    let seconds = step
-        .and_then(|step| u32::try_from(step.as_secs()).ok())
-        .ok_or_else(|| {
-            let message = format!(
-                "step={} is not a duration of whole seconds: use, for example, 5m, 1h or 1d",
-                excerpt(text)
-            );
-            ApiError::new(ErrorCode::StepInvalid, message)
-        })?;
     let origin = origin.as_unix_micros().div_euclid(1_000_000);
-    Ok(Some(Steps { seconds, origin }))
+    let expected = "a duration of whole seconds: use, for example, 5m, 1h or 1d";
+    query.converted("step", ErrorCode::StepInvalid, expected, |text| {
+        let step = parse_duration(text).filter(|step| step.subsec_nanos() == 0 && !step.is_zero());
+        let seconds = u32::try_from(step?.as_secs()).ok()?;
+        Some(Steps { seconds, origin })
+    })
 }
 
 /// Parses `after` and `before`. Returns the former, and the frames between them.
-pub(super) fn parse_frames(query: &QueryParameters<'_>) -> ApiResult<(Option<u64>, Range<Index>)> {
+pub(super) fn parse_frames(query: &QueryParameters) -> ApiResult<(Option<u64>, Range<Index>)> {
     let expected = "an index: use since and until for times";
-    let index = |name| parse_number::<u64>(query, name, ErrorCode::MomentInvalid, expected);
+    let number = |text: &str| text.parse::<u64>().ok();
+    let index = |name| query.converted(name, ErrorCode::MomentInvalid, expected, number);
     let (after, before) = (index("after")?, index("before")?);
     let start = after.map_or(0, |after| after.saturating_add(1));
     Ok((after, Index(start)..Index(before.unwrap_or(u64::MAX))))
-}
-
-fn parse_number<T: FromStr>(
-    query: &QueryParameters<'_>,
-    name: &str,
-    code: ErrorCode,
-    expected: &str,
-) -> ApiResult<Option<T>> {
-    let parse = |text: &str| {
-        let invalid =
-            |_| ApiError::new(code, format!("{name}={} is not {expected}", excerpt(text)));
-        text.parse().map_err(invalid)
-    };
-    query.get(name).map(parse).transpose()
 }
 
 /// Ends the response with the first `top` groups, and the sums.

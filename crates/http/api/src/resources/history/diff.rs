@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use axum::extract::RawQuery;
 use tidings_api_types::ErrorCode;
 use tidings_event::DEFAULT_NAMESPACE;
 use tidings_history::{DiffError, DiffQuestion, MomentError, Past};
@@ -17,8 +16,7 @@ use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::{json_text_response, set_no_store, set_timeline_header};
 
 /// `GET /v1/history/diff`.
-pub(crate) async fn diff(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
-    let query = QueryParameters::parse(query.as_deref());
+pub(crate) async fn diff(app: ServerApp, caller: Caller, query: QueryParameters) -> ApiResult {
     let question = parse_question(&query, &caller)?;
     let time_max = parse_timeout(&query)?;
     let view = app.state();
@@ -35,7 +33,7 @@ pub(crate) async fn diff(app: ServerApp, caller: Caller, RawQuery(query): RawQue
     Ok(response)
 }
 
-fn parse_question(query: &QueryParameters<'_>, caller: &Caller) -> ApiResult<DiffQuestion> {
+fn parse_question(query: &QueryParameters, caller: &Caller) -> ApiResult<DiffQuestion> {
     let grants = Arc::clone(caller.grants());
     let (topic, key) = parse_object(query)?;
     let namespace = query.get("namespace").unwrap_or(DEFAULT_NAMESPACE);

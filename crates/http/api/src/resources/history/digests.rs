@@ -8,9 +8,9 @@
 //!
 //! Each request reads a bounded part of the history, up to `To`. The client continues from there.
 
+use std::num::NonZeroU64;
 use std::sync::Arc;
 
-use axum::extract::RawQuery;
 use data_encoding::HEXLOWER;
 use sha2::{Digest as _, Sha256};
 use tidings_api_types::ErrorCode;
@@ -48,7 +48,7 @@ struct DigestRequest {
 }
 
 /// `GET /v1/history/digests`.
-pub(crate) async fn digests(app: ServerApp, RawQuery(query): RawQuery) -> ApiResult {
+pub(crate) async fn digests(app: ServerApp, query: QueryParameters) -> ApiResult {
     let Ok(permit) = Arc::clone(&app.permits.digests).try_acquire_owned() else {
         return Err(ApiError::overloaded(format!(
             "{} comparisons of the history are running, which is the limit: try again later",
@@ -57,7 +57,7 @@ pub(crate) async fn digests(app: ServerApp, RawQuery(query): RawQuery) -> ApiRes
     };
     let history = app.timeline.broker().history();
     let (oldest, newest) = (history.oldest(), history.newest());
-    let request = DigestRequest::parse(&QueryParameters::parse(query.as_deref()), oldest, newest)?;
+    let request = DigestRequest::parse(&query, oldest, newest)?;
     let compute = move || {
         // It continues when the client disconnects.
         let _permit = permit;
@@ -90,22 +90,14 @@ fn read_error(error: &HistoryError, wanted: Index) -> ApiError {
 }
 
 impl DigestRequest {
-    fn parse(
-        query: &QueryParameters<'_>,
-        oldest: Index,
-        newest: Index,
-    ) -> ApiResult<DigestRequest> {
-        let number = |name: &str, code| match query.get(name) {
-            None => Ok(None),
-            Some(text) => match text.parse::<u64>() {
-                Ok(number) if number > 0 => Ok(Some(number)),
-                _ => Err(ApiError::new(
-                    code,
-                    format!(
-                        "{name} is not a number greater than 0: use the index of a frame, or for step a number of frames"
-                    ),
-                )),
-            },
+    fn parse(query: &QueryParameters, oldest: Index, newest: Index) -> ApiResult<DigestRequest> {
+        let number = |name: &str, code| {
+            let message = format!(
+                "{name} is not a number greater than 0: use the index of a frame, or for step a number of frames"
+            );
+            query
+                .parsed(name, code, &message)
+                .map(|it| it.map(NonZeroU64::get))
         };
         let from = number("from", ErrorCode::IndexInvalid)?.unwrap_or(oldest.get());
         let to = number("to", ErrorCode::IndexInvalid)?.unwrap_or(newest.get());

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::RawQuery;
 use serde::Serialize;
 use tidings_api_types::ErrorCode;
 use tidings_api_types::history::Link;
@@ -38,8 +37,7 @@ struct EventName {
 }
 
 /// `GET /v1/history/event`.
-pub(crate) async fn event(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
-    let query = QueryParameters::parse(query.as_deref());
+pub(crate) async fn event(app: ServerApp, caller: Caller, query: QueryParameters) -> ApiResult {
     let name = EventName::parse(&query)?;
     let links = app.config.links.clone();
     explain(&app, &caller, &query, move |explainer| {
@@ -64,20 +62,9 @@ pub(crate) async fn event(app: ServerApp, caller: Caller, RawQuery(query): RawQu
 }
 
 /// `GET /v1/history/changes`.
-pub(crate) async fn changes(
-    app: ServerApp,
-    caller: Caller,
-    RawQuery(query): RawQuery,
-) -> ApiResult {
-    let query = QueryParameters::parse(query.as_deref());
+pub(crate) async fn changes(app: ServerApp, caller: Caller, query: QueryParameters) -> ApiResult {
     let (name, window) = (EventName::parse(&query)?, parse_window(&query)?);
-    let count_max = parse_count(
-        &query,
-        "limit",
-        ErrorCode::LimitInvalid,
-        CHANGES_DEFAULT,
-        CHANGES_MAX,
-    )?;
+    let count_max = parse_limit(&query, CHANGES_MAX)?.unwrap_or(CHANGES_DEFAULT);
     explain(&app, &caller, &query, move |explainer| {
         let changes = explainer.changes_before(&name.find(explainer)?, window, count_max);
         changes.map_err(|error| moment_error(error, explainer.past))
@@ -86,8 +73,7 @@ pub(crate) async fn changes(
 }
 
 /// `GET /v1/history/object`.
-pub(crate) async fn object(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
-    let query = QueryParameters::parse(query.as_deref());
+pub(crate) async fn object(app: ServerApp, caller: Caller, query: QueryParameters) -> ApiResult {
     let (topic, key) = parse_object(&query)?;
     let namespace = query.get("namespace").unwrap_or(DEFAULT_NAMESPACE);
     // An object without a namespace is found whichever namespaces the caller may read.
@@ -97,7 +83,7 @@ pub(crate) async fn object(app: ServerApp, caller: Caller, RawQuery(query): RawQ
         namespace: namespace.to_owned(),
         key: key.to_owned(),
         times: parse_time_range(&query)?,
-        lanes_max: parse_lanes_max(&query)?,
+        lanes_max: parse_limit(&query, LANES_MAX)?.unwrap_or(LANES_DEFAULT),
     };
     explain(&app, &caller, &query, move |explainer| {
         let object = explainer.object(&question).map_err(|it| moment_error(it, explainer.past))?;
@@ -116,9 +102,8 @@ pub(crate) async fn object(app: ServerApp, caller: Caller, RawQuery(query): RawQ
 }
 
 /// `GET /v1/history/spans`.
-pub(crate) async fn spans(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
-    let query = QueryParameters::parse(query.as_deref());
-    let lanes_max = parse_lanes_max(&query)?;
+pub(crate) async fn spans(app: ServerApp, caller: Caller, query: QueryParameters) -> ApiResult {
+    let lanes_max = parse_limit(&query, LANES_MAX)?.unwrap_or(LANES_DEFAULT);
     let question = parse_question(&query, &app, &caller).await?;
     explain(&app, &caller, &query, move |it| {
         Ok(it.lanes(question, lanes_max)?)
@@ -130,7 +115,7 @@ pub(crate) async fn spans(app: ServerApp, caller: Caller, RawQuery(query): RawQu
 async fn explain<T: Serialize + Send + 'static>(
     app: &ServerApp,
     caller: &Caller,
-    query: &QueryParameters<'_>,
+    query: &QueryParameters,
     question: impl FnOnce(&Explainer<'_>) -> ApiResult<T> + Send + 'static,
 ) -> ApiResult {
     let (view, rules, grants) = (app.state(), app.rules(), Arc::clone(caller.grants()));
@@ -146,33 +131,19 @@ async fn explain<T: Serialize + Send + 'static>(
     respond_with(app, &answer.await?)
 }
 
-fn parse_lanes_max(query: &QueryParameters<'_>) -> ApiResult<usize> {
-    parse_count(
-        query,
-        "limit",
-        ErrorCode::LimitInvalid,
-        LANES_DEFAULT,
-        LANES_MAX,
-    )
+fn parse_limit(query: &QueryParameters, max: usize) -> ApiResult<Option<usize>> {
+    parse_count(query, "limit", ErrorCode::LimitInvalid, max)
 }
 
-fn parse_window(query: &QueryParameters<'_>) -> ApiResult<Duration> {
-    let Some(text) = query.get("window") else {
-        return Ok(WINDOW_DEFAULT);
-    };
-    parse_duration(text)
-        .filter(|it| *it <= WINDOW_MAX)
-        .ok_or_else(|| {
-            let message = format!(
-                "window={} is not a duration of at most 7d: use, for example, 30m",
-                excerpt(text)
-            );
-            ApiError::new(ErrorCode::WindowInvalid, message)
-        })
+fn parse_window(query: &QueryParameters) -> ApiResult<Duration> {
+    let expected = "a duration of at most 7d: use, for example, 30m";
+    let duration = |text: &str| parse_duration(text).filter(|it| *it <= WINDOW_MAX);
+    let window = query.converted("window", ErrorCode::WindowInvalid, expected, duration)?;
+    Ok(window.unwrap_or(WINDOW_DEFAULT))
 }
 
 impl EventName {
-    fn parse(query: &QueryParameters<'_>) -> ApiResult<EventName> {
+    fn parse(query: &QueryParameters) -> ApiResult<EventName> {
         let index = query.get("index").and_then(|text| text.parse().ok());
         let index = index.ok_or_else(|| {
             ApiError::new(

@@ -1,6 +1,5 @@
 //! `GET /v1/history/facets`: the most frequent values of several fields.
 
-use axum::extract::RawQuery;
 use tidings_api_types::ErrorCode;
 use tidings_api_types::history::{Facet, FacetValue, Facets};
 use tidings_event::GroupField;
@@ -19,8 +18,7 @@ use crate::protocol::query_parameters::QueryParameters;
 const TOP_DEFAULT: usize = 10;
 const TOP_MAX: usize = 1_000;
 
-pub(crate) async fn facets(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
-    let query = QueryParameters::parse(query.as_deref());
+pub(crate) async fn facets(app: ServerApp, caller: Caller, query: QueryParameters) -> ApiResult {
     let fields = parse_fields(&query)?;
     if fields.is_empty() {
         return Err(ApiError::new(
@@ -28,7 +26,7 @@ pub(crate) async fn facets(app: ServerApp, caller: Caller, RawQuery(query): RawQ
             "by is missing: name the fields, such as by=severity,node",
         ));
     }
-    let top = parse_count(&query, "top", ErrorCode::TopInvalid, TOP_DEFAULT, TOP_MAX)?;
+    let top = parse_count(&query, "top", ErrorCode::TopInvalid, TOP_MAX)?.unwrap_or(TOP_DEFAULT);
     let (_, frames) = parse_frames(&query)?;
     let timeout = parse_timeout(&query)?;
     let mut question = parse_question(&query, &app, &caller).await?;

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use axum::extract::RawQuery;
 use tidings_api_types::ErrorCode;
 use tidings_event::{Index, Rules, Timestamp};
 use tidings_history::{Order, Page, Past, first_frame_at};
@@ -33,8 +32,7 @@ enum Position {
     Time(Timestamp),
 }
 
-pub(crate) async fn page(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
-    let query = QueryParameters::parse(query.as_deref());
+pub(crate) async fn page(app: ServerApp, caller: Caller, query: QueryParameters) -> ApiResult {
     let (before, after) = (
         Position::parse(&query, "before")?,
         Position::parse(&query, "after")?,
@@ -77,7 +75,7 @@ pub(crate) async fn page(app: ServerApp, caller: Caller, RawQuery(query): RawQue
     Ok(respond(&app, json.await?))
 }
 
-fn parse_limit(query: &QueryParameters<'_>) -> ApiResult<usize> {
+fn parse_limit(query: &QueryParameters) -> ApiResult<usize> {
     let Some(text) = query.get("limit") else {
         return Ok(FRAMES_DEFAULT);
     };
@@ -106,7 +104,7 @@ fn push_frames(json: &mut Vec<u8>, lines: &[bytes::Bytes], rules: Option<&Rules>
 
 impl Position {
     /// Parses the index or time in the parameter `name`.
-    fn parse(query: &QueryParameters<'_>, name: &str) -> ApiResult<Option<Position>> {
+    fn parse(query: &QueryParameters, name: &str) -> ApiResult<Option<Position>> {
         let text = query.get(name).unwrap_or_default();
         if let Ok(index) = text.parse() {
             return Ok(Some(Position::Index(Index(index))));

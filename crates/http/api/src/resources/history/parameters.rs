@@ -9,7 +9,7 @@ use tidings_typed_time::parse_duration;
 
 use crate::access::caller::Caller;
 use crate::app::ServerApp;
-use crate::error::{ApiError, ApiResult, excerpt};
+use crate::error::{ApiError, ApiResult};
 use crate::handling::filter_parameters::parse_filter;
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::time_parameters::parse_time_range;
@@ -23,7 +23,7 @@ const FIELDS_MAX: usize = 8;
 
 /// Parses the parameters that select events, and `since` and `until`.
 pub(super) async fn parse_question(
-    query: &QueryParameters<'_>,
+    query: &QueryParameters,
     app: &ServerApp,
     caller: &Caller,
 ) -> ApiResult<Question> {
@@ -35,23 +35,16 @@ pub(super) async fn parse_question(
 }
 
 /// Parses the parameter `timeout`: how long the server works on a question.
-pub(crate) fn parse_timeout(query: &QueryParameters<'_>) -> ApiResult<Duration> {
-    let Some(text) = query.get("timeout") else {
-        return Ok(TIMEOUT_DEFAULT);
-    };
-    let timeout = parse_duration(text).filter(|timeout| *timeout <= TIMEOUT_MAX);
-    timeout.ok_or_else(|| {
-        let message = format!(
-            "timeout={} is not a duration of at most {} s: use, for example, 10s",
-            excerpt(text),
-            TIMEOUT_MAX.as_secs()
-        );
-        ApiError::new(ErrorCode::TimeoutInvalid, message)
-    })
+pub(crate) fn parse_timeout(query: &QueryParameters) -> ApiResult<Duration> {
+    let seconds_max = TIMEOUT_MAX.as_secs();
+    let expected = format!("a duration of at most {seconds_max} s: use, for example, 10s");
+    let duration = |text: &str| parse_duration(text).filter(|it| *it <= TIMEOUT_MAX);
+    let timeout = query.converted("timeout", ErrorCode::TimeoutInvalid, &expected, duration)?;
+    Ok(timeout.unwrap_or(TIMEOUT_DEFAULT))
 }
 
 /// Parses the parameter `by`.
-pub(super) fn parse_fields(query: &QueryParameters<'_>) -> ApiResult<Vec<GroupField>> {
+pub(super) fn parse_fields(query: &QueryParameters) -> ApiResult<Vec<GroupField>> {
     let invalid = |message: String| ApiError::new(ErrorCode::ByInvalid, message);
     let mut fields = Vec::new();
     for list in query.all("by") {
@@ -67,24 +60,17 @@ pub(super) fn parse_fields(query: &QueryParameters<'_>) -> ApiResult<Vec<GroupFi
 
 /// Parses a parameter that is a number from 1 to `max`.
 pub(super) fn parse_count(
-    query: &QueryParameters<'_>,
+    query: &QueryParameters,
     name: &str,
     code: ErrorCode,
-    default: usize,
     max: usize,
-) -> ApiResult<usize> {
-    let Some(text) = query.get(name) else {
-        return Ok(default);
-    };
-    let count = text.parse().ok().filter(|it| (1..=max).contains(it));
-    count.ok_or_else(|| {
-        let message = format!("{name}={} is not a number from 1 to {max}", excerpt(text));
-        ApiError::new(code, message)
-    })
+) -> ApiResult<Option<usize>> {
+    let count = |text: &str| text.parse().ok().filter(|it| (1..=max).contains(it));
+    query.converted(name, code, &format!("a number from 1 to {max}"), count)
 }
 
 /// Parses the parameter `topic`, which names the topic and the key of one object.
-pub(super) fn parse_object<'a>(query: &'a QueryParameters<'_>) -> ApiResult<(&'a str, &'a str)> {
+pub(super) fn parse_object(query: &QueryParameters) -> ApiResult<(&str, &str)> {
     let mut names = query.all("topic").map(|name| name.split_once(':'));
     match (names.next(), names.next()) {
         (Some(Some((topic, key))), None) if !matches!(topic, "" | "*") => Ok((topic, key)),

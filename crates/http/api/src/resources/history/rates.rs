@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::RawQuery;
 use serde_json::json;
 use tidings_api_types::ErrorCode;
 use tidings_api_types::history::HistoryRates;
@@ -29,8 +28,7 @@ const STEP_MICROS: i64 = 60_000_000;
 /// Topics that the response names. The empty name sums up the others.
 const TOPICS_MAX: usize = 32;
 
-pub(crate) async fn rates(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
-    let query = QueryParameters::parse(query.as_deref());
+pub(crate) async fn rates(app: ServerApp, caller: Caller, query: QueryParameters) -> ApiResult {
     let span = parse_span(&query, clock::now())?;
     let filter = parse_filter(&query, &app, &caller).await?;
     let (event_times, timeline) = (Arc::clone(&app.event_times), app.state().timeline);
@@ -48,7 +46,7 @@ pub(crate) async fn rates(app: ServerApp, caller: Caller, RawQuery(query): RawQu
     Ok(respond(&app, format!("{rates}\n")))
 }
 
-fn parse_span(query: &QueryParameters<'_>, now: Timestamp) -> ApiResult<RateSpan> {
+fn parse_span(query: &QueryParameters, now: Timestamp) -> ApiResult<RateSpan> {
     let time = |name| parse_time(query, name).map(|time| time.map(Timestamp::as_unix_micros));
     let step = match query.get("step") {
         None => STEP_MICROS,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::{Path, RawQuery, Request};
+use axum::extract::{Path, Request};
 use serde_json::json;
 use tidings_access::Permission;
 use tidings_api_types::ErrorCode;
@@ -39,9 +39,9 @@ pub(crate) async fn last(
     app: ServerApp,
     caller: Caller,
     Path(name): Path<String>,
-    RawQuery(query): RawQuery,
+    query: QueryParameters,
 ) -> ApiResult {
-    let view = read_state(&app, query.as_deref()).await?;
+    let view = read_state(&app, &query).await?;
     let deliveries = app
         .inboxes
         .last
@@ -54,9 +54,9 @@ pub(crate) async fn list_failed(
     app: ServerApp,
     caller: Caller,
     Path(name): Path<String>,
-    RawQuery(query): RawQuery,
+    query: QueryParameters,
 ) -> ApiResult {
-    let view = read_state(&app, query.as_deref()).await?;
+    let view = read_state(&app, &query).await?;
     let inbox = find(&app, &caller, &name)?;
     let ids = failed::ids(&view, &inbox.stored.id, "");
     let reports = (ids.iter()).filter_map(|id| failed::report(&view, &inbox.stored.id, id));
@@ -71,9 +71,9 @@ pub(crate) async fn get_failed(
     app: ServerApp,
     caller: Caller,
     Path((name, id)): Path<(String, String)>,
-    RawQuery(query): RawQuery,
+    query: QueryParameters,
 ) -> ApiResult {
-    let view = read_state(&app, query.as_deref()).await?;
+    let view = read_state(&app, &query).await?;
     let inbox = find(&app, &caller, &name)?;
     let namespace = Some(inbox.stored.namespace.as_str());
     if !(caller.grants()).permits_any(Permission::Read, namespace, None) {
@@ -99,11 +99,11 @@ pub(crate) async fn retry_failed(
     app: ServerApp,
     caller: Caller,
     Path(name): Path<String>,
-    RawQuery(query): RawQuery,
+    query: QueryParameters,
 ) -> ApiResult {
     let (began, view) = (Instant::now(), read_latest_state(&app).await?);
     let (store, inbox) = (store_of(&app)?, find(&app, &caller, &name)?);
-    let ids = selected_ids(&view, &inbox, query.as_deref())?;
+    let ids = selected_ids(&view, &inbox, &query)?;
     let mut result = DeliveriesMapped::default();
     for (done, id) in ids.iter().enumerate() {
         if done > 0 && began.elapsed() > RETRY_TIME {
@@ -132,11 +132,11 @@ pub(crate) async fn drop_failed(
     app: ServerApp,
     caller: Caller,
     Path(name): Path<String>,
-    RawQuery(query): RawQuery,
+    query: QueryParameters,
 ) -> ApiResult {
     let view = read_latest_state(&app).await?;
     let inbox = find(&app, &caller, &name)?;
-    let ids = selected_ids(&view, &inbox, query.as_deref())?;
+    let ids = selected_ids(&view, &inbox, &query)?;
     let groups = failed::commands_to_remove(&view, &inbox.stored.id, &ids);
     store_of(&app)?.change_records(groups).await?;
     let dropped = ids.len() as u64;
@@ -147,16 +147,13 @@ pub(crate) async fn drop_failed(
 fn selected_ids(
     view: &StateView,
     inbox: &ActiveInbox,
-    query: Option<&str>,
+    query: &QueryParameters,
 ) -> ApiResult<Vec<String>> {
-    let (query, inbox_id) = (QueryParameters::parse(query), &inbox.stored.id);
+    let inbox_id = &inbox.stored.id;
+    let after = query.get("after").unwrap_or_default();
     // An empty ID, as from an unset variable, must not select all.
     match query.first("id") {
-        None => Ok(failed::ids(
-            view,
-            inbox_id,
-            query.get("after").unwrap_or_default(),
-        )),
+        None => Ok(failed::ids(view, inbox_id, after)),
         Some(id) if failed::report(view, inbox_id, id).is_some() => Ok(vec![id.to_owned()]),
         Some(id) => Err(no_delivery(id)),
     }

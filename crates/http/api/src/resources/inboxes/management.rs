@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use axum::extract::{Path, RawQuery, Request};
+use axum::extract::{Path, Request};
 use http::{HeaderMap, Uri};
 use tidings_api_types::inboxes::{Inbox, InboxChange, InboxList};
 use tidings_api_types::webhooks::Secret;
@@ -38,7 +38,7 @@ pub(crate) async fn list(
     uri: Uri,
     headers: HeaderMap,
 ) -> ApiResult {
-    let view = read_state(&app, uri.query()).await?;
+    let view = read_state(&app, &QueryParameters::parse(uri.query())).await?;
     let (store, origin) = (
         Arc::clone(store_of(&app)?),
         inbox_origin(&app, &uri, &headers),
@@ -64,7 +64,7 @@ pub(crate) async fn get(
     uri: Uri,
     headers: HeaderMap,
 ) -> ApiResult {
-    let view = read_state(&app, uri.query()).await?;
+    let view = read_state(&app, &QueryParameters::parse(uri.query())).await?;
     let (inbox, origin) = (
         find(&app, &caller, &name)?,
         inbox_origin(&app, &uri, &headers),
@@ -79,10 +79,9 @@ pub(crate) async fn put(
     app: ServerApp,
     caller: Caller,
     Path(name): Path<String>,
-    RawQuery(query): RawQuery,
+    query: QueryParameters,
     request: Request,
 ) -> ApiResult {
-    let query = QueryParameters::parse(query.as_deref());
     let is_new = query.strict_flag("new", ErrorCode::NewInvalid, "only adds an inbox")?;
     let exists = query.strict_flag("existing", ErrorCode::FlagInvalid, "only changes an inbox")?;
     let origin = inbox_origin(&app, request.uri(), request.headers());

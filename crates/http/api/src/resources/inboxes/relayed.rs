@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use axum::extract::{RawQuery, Request};
+use axum::extract::Request;
 use data_encoding::HEXLOWER;
 use ring::digest::{SHA256, digest};
 use serde::de::DeserializeOwned;
@@ -33,7 +33,7 @@ fn may_relay(grants: &Grants, inbox: &ActiveInbox) -> bool {
 }
 
 /// `GET /v1/inbox-relay/keys`.
-pub(crate) async fn keys(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
+pub(crate) async fn keys(app: ServerApp, caller: Caller, query: QueryParameters) -> ApiResult {
     let store = Arc::clone(store_of(&app)?);
     // A relay refuses a secret because of this response, so it must be current.
     store.catch_up().await?;
@@ -53,7 +53,7 @@ pub(crate) async fn keys(app: ServerApp, caller: Caller, RawQuery(query): RawQue
         version: HEXLOWER.encode(digest(&SHA256, inputs.as_bytes()).as_ref()),
         inboxes: Vec::new(),
     };
-    if QueryParameters::parse(query.as_deref()).get("version") != Some(list.version.as_str()) {
+    if query.get("version") != Some(list.version.as_str()) {
         let listing = app.inboxes.work.run(move || {
             let all = store.cache.all(&view, clock::now());
             let permitted = all.iter().filter(|inbox| may_relay(&grants, inbox));

@@ -3,7 +3,7 @@
 
 mod objects;
 
-use axum::extract::{MatchedPath, Path, RawQuery};
+use axum::extract::{MatchedPath, Path};
 use axum::response::IntoResponse;
 use http::StatusCode;
 use tidings_api_types::ErrorCode;
@@ -35,11 +35,10 @@ pub(crate) async fn read(
     caller: Caller,
     path: MatchedPath,
     id: Option<Path<String>>,
-    RawQuery(query): RawQuery,
+    query: QueryParameters,
 ) -> ApiResult {
     let endpoint = ENDPOINTS.iter().find(|it| it.path == path.as_str());
     let endpoint = endpoint.ok_or_else(|| ApiError::internal("the path has no endpoint"))?;
-    let query = QueryParameters::parse(query.as_deref());
     let blocking = BlockingQuery::parse(&app, &query)?;
     // The default must include the event that made the program ask, even if another server has sent that event.
     let freshness = match Freshness::parse(&query)? {
@@ -88,7 +87,7 @@ pub(crate) async fn read(
 
 /// Returns the tag of the filter `Tags contains "…"`, which Traefik sends for services. Rejects the other parameters
 /// that would change Nomad's response.
-fn parse_filter(endpoint: &Endpoint, query: &QueryParameters<'_>) -> ApiResult<Option<String>> {
+fn parse_filter(endpoint: &Endpoint, query: &QueryParameters) -> ApiResult<Option<String>> {
     let unsupported = |name: &str, value: &str| {
         ApiError::new(
             ErrorCode::ParameterUnsupported,

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use axum::extract::{Path, RawQuery, Request};
+use axum::extract::{Path, Request};
 use axum::response::IntoResponse;
 use bytes::{Bytes, BytesMut};
 use http::HeaderValue;
@@ -39,7 +39,7 @@ pub(crate) async fn put(
     app: ServerApp,
     caller: Caller,
     Path((topic, key)): Path<(String, String)>,
-    RawQuery(query): RawQuery,
+    query: QueryParameters,
     request: Request,
 ) -> ApiResult {
     let config = &app.config.publish;
@@ -56,8 +56,7 @@ pub(crate) async fn put(
             "the body is not a JSON object: send the entry's payload as an object",
         ));
     }
-    let query = query.as_deref();
-    change(&app, &caller, &topic, &key, query, Change::Put(payload)).await
+    change(&app, &caller, &topic, &key, &query, Change::Put(payload)).await
 }
 
 /// `DELETE /v1/state/{topic}/{key}`.
@@ -65,10 +64,9 @@ pub(crate) async fn delete(
     app: ServerApp,
     caller: Caller,
     Path((topic, key)): Path<(String, String)>,
-    RawQuery(query): RawQuery,
+    query: QueryParameters,
 ) -> ApiResult {
-    let query = query.as_deref();
-    change(&app, &caller, &topic, &key, query, Change::Delete).await
+    change(&app, &caller, &topic, &key, &query, Change::Delete).await
 }
 
 #[derive(Clone, Copy)]
@@ -82,10 +80,9 @@ async fn change(
     caller: &Caller,
     topic: &str,
     key: &str,
-    query: Option<&str>,
+    query: &QueryParameters,
     change: Change<'_>,
 ) -> ApiResult {
-    let query = QueryParameters::parse(query);
     // An invalid condition must not be ignored, because the change would then be unconditional.
     let cas = match query.first("cas") {
         None => None,
@@ -154,13 +151,13 @@ async fn change(
 }
 
 /// `GET /v1/state/{topic}/{key}`.
-pub(crate) async fn get(
+pub(super) async fn get(
     app: ServerApp,
     caller: Caller,
-    Path((topic, key)): Path<(String, String)>,
-    RawQuery(query): RawQuery,
+    topic: String,
+    key: String,
+    query: QueryParameters,
 ) -> ApiResult {
-    let query = QueryParameters::parse(query.as_deref());
     let given = entry_namespace(&query)?;
     let namespace = given.unwrap_or(DEFAULT_NAMESPACE);
     caller.check_read([topic.as_str()], Some(namespace))?;
@@ -220,13 +217,12 @@ pub(crate) async fn get(
 }
 
 /// `GET /v1/state/{topic}`.
-pub(crate) async fn list(
+pub(super) async fn list(
     app: ServerApp,
     caller: Caller,
-    Path(topic): Path<String>,
-    RawQuery(query): RawQuery,
+    topic: String,
+    query: QueryParameters,
 ) -> ApiResult {
-    let query = QueryParameters::parse(query.as_deref());
     let blocking = BlockingQuery::parse(&app, &query)?;
     let freshness = Freshness::parse(&query)?;
     let entries_max = parse_per_page(&app, &query)?;
@@ -286,7 +282,7 @@ pub(crate) async fn list(
 }
 
 /// The namespace of a single entry, if the request names one.
-pub(crate) fn entry_namespace<'a>(query: &'a QueryParameters<'_>) -> ApiResult<Option<&'a str>> {
+pub(crate) fn entry_namespace(query: &QueryParameters) -> ApiResult<Option<&str>> {
     match query.get("namespace") {
         Some("*") => Err(ApiError::new(
             ErrorCode::NamespaceInvalid,
@@ -297,10 +293,7 @@ pub(crate) fn entry_namespace<'a>(query: &'a QueryParameters<'_>) -> ApiResult<O
 }
 
 /// Selects entries by the content of the event that changed them last.
-pub(crate) async fn parse_content_filter(
-    app: &App,
-    query: &QueryParameters<'_>,
-) -> ApiResult<Filter> {
+pub(crate) async fn parse_content_filter(app: &App, query: &QueryParameters) -> ApiResult<Filter> {
     let filter = Filter::new(
         TopicSet::everything(),
         NamespaceSet::All,
@@ -312,21 +305,9 @@ pub(crate) async fn parse_content_filter(
 }
 
 /// The number of entries in a full page.
-pub(crate) fn parse_per_page(app: &App, query: &QueryParameters<'_>) -> ApiResult<usize> {
-    let per_page = match query.get("per_page") {
-        None => None,
-        Some(text) => Some(text.parse::<i32>().map_err(|_| {
-            ApiError::new(
-                ErrorCode::PerPageInvalid,
-                "Expect a number for `per_page` query string parameter",
-            )
-        })?),
-    };
+pub(crate) fn parse_per_page(app: &App, query: &QueryParameters) -> ApiResult<usize> {
     let most = app.config.state.page_entries_max.max(1);
-    let per_page = per_page
-        .and_then(|count| usize::try_from(count).ok())
-        .filter(|count| *count > 0);
-    Ok(per_page.unwrap_or(most).min(most))
+    Ok(query.per_page()?.unwrap_or(most).min(most))
 }
 
 /// The index with which the caller can wait for the next change of a topic. That of the topic's last change could belong
@@ -508,12 +489,7 @@ pub(crate) fn next_token(name: &EntryName) -> String {
 }
 
 pub(crate) fn parse_token(topic: &str, token: &str) -> ApiResult<EntryName> {
-    let invalid = || {
-        ApiError::new(
-            ErrorCode::NextTokenInvalid,
-            "invalid next_token: use the X-Nomad-NextToken header of the previous page, unchanged",
-        )
-    };
+    let invalid = ApiError::next_token_invalid;
     let (namespace, key) = token.split_once('.').ok_or_else(invalid)?;
     let decode = |text| {
         percent_decode_str(text)

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use axum::extract::RawQuery;
 use tidings_access::{Grants, Permission};
 use tidings_api_types::ErrorCode;
 use tidings_api_types::state::{StateTopic, StateTopics};
@@ -16,17 +15,14 @@ use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::{json_response, set_no_store};
 
 /// `GET /v1/state`.
-pub(crate) async fn list(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
-    if QueryParameters::parse(query.as_deref())
-        .first("at")
-        .is_some()
-    {
+pub(crate) async fn list(app: ServerApp, caller: Caller, query: QueryParameters) -> ApiResult {
+    if query.first("at").is_some() {
         return Err(ApiError::new(
             ErrorCode::MomentInvalid,
             "an earlier state is listed for one topic at a time: name the topic in the path",
         ));
     }
-    let view = read_state(&app, query.as_deref()).await?;
+    let view = read_state(&app, &query).await?;
     let (counted, grants) = (Arc::clone(&view), Arc::clone(caller.grants()));
     // A million entries take some ten milliseconds, which would delay other requests.
     let topics = app

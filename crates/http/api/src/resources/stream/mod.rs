@@ -23,6 +23,7 @@ use crate::access::limits_by_address::Caller as LimitedCaller;
 use crate::app::App;
 use crate::backend::upstream::FollowStart;
 use crate::error::{ApiError, ApiResult, TextError};
+use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::{Endless, set_timeline_header};
 use body::StreamBody;
 use encoding::Encoding;
@@ -64,7 +65,7 @@ pub(crate) fn error_response(request: &HeaderMap, error: ApiError) -> Response {
 
 async fn open(app: &Arc<App>, parts: &Parts, transport: Transport, caller: &Caller) -> ApiResult {
     let resume_after = sse::last_event_id(&parts.headers, transport)?;
-    let query = parts.uri.query();
+    let query = &QueryParameters::parse(parts.uri.query());
     let request = StreamRequest::parse(app, query, transport, resume_after, caller).await?;
     let heartbeat = request.heartbeat;
     let format = request.format.unwrap_or(Format::Frames);

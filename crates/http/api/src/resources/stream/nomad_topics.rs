@@ -26,7 +26,7 @@ const NOMAD_TOPICS: [&str; 17] = [
 
 /// Rejects a second colon in a `topic` of Nomad, like Nomad does and with its message. A key of the form `HOST:/PATH`
 /// is accepted, because Nomad has none, but publishers of other events use them.
-pub(crate) fn check_nomad_topics(query: &QueryParameters<'_>) -> ApiResult<()> {
+pub(crate) fn check_nomad_topics(query: &QueryParameters) -> ApiResult<()> {
     let is_rejected = |topic: &&str| {
         topic.split_once(':').is_some_and(|(topic, key)| {
             NOMAD_TOPICS.contains(&topic) && key.contains(':') && !key.contains(":/")

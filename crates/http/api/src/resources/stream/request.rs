@@ -75,13 +75,12 @@ impl StreamRequest {
     /// as in Nomad.
     pub(crate) async fn parse(
         app: &App,
-        query: Option<&str>,
+        query: &QueryParameters,
         transport: Transport,
         resume_after: Option<Index>,
         caller: &Caller,
     ) -> ApiResult<StreamRequest> {
         let config = &app.config.stream;
-        let query = QueryParameters::parse(query);
         let index = match query.get("index") {
             None => 0,
             Some(text) => parse_int(text).map_err(|error| {
@@ -93,9 +92,9 @@ impl StreamRequest {
         };
         // Tidings' own clients always request progress, and Nomad's never do.
         if transport == Transport::Lines && query.first("progress").is_none() {
-            check_nomad_topics(&query)?;
+            check_nomad_topics(query)?;
         }
-        let topics = parse_topics(&query, config.topics_max)?;
+        let topics = parse_topics(query, config.topics_max)?;
         caller.check_read(query.all("topic"), query.first("namespace"))?;
         let index = u64::try_from(index)
             .map_err(|_| ApiError::new(ErrorCode::IndexInvalid, "Invalid index"))?;
@@ -115,18 +114,18 @@ impl StreamRequest {
         // A browser reconnects with the same URL, so its header is newer than the parameter.
         let last_index = query.get("last_index").map(parse_last_index).transpose()?;
         let resume_after = resume_after.or(last_index);
-        let from = parse_start(&query, index)?;
-        let format = parse_format(&query, transport)?;
-        let with_progress = parse_flag(&query, "progress")?;
-        let strict = parse_flag(&query, "strict")?;
-        let interval = parse_heartbeat(&query, config.heartbeat)?;
-        let severity = parse_severity(&query)?;
-        let with_summaries = wants_summaries(&query)?;
+        let from = parse_start(query, index)?;
+        let format = parse_format(query, transport)?;
+        let with_progress = query.checked_flag("progress", ErrorCode::FlagInvalid)?;
+        let strict = query.checked_flag("strict", ErrorCode::FlagInvalid)?;
+        let interval = parse_heartbeat(query, config.heartbeat)?;
+        let severity = parse_severity(query)?;
+        let with_summaries = wants_summaries(query)?;
         let namespaces = NamespaceSet::parse(query.first("namespace"));
-        let expression = compile_filter(&query).await?;
+        let expression = compile_filter(query).await?;
         let text = expression.as_ref().map(|it| it.text().to_owned());
         let filter = Filter::new(topics, namespaces, expression).at_least(severity);
-        let filter = filter.with_values(parse_values(&query)?);
+        let filter = filter.with_values(parse_values(query)?);
         if let Backend::Relay(upstream) = &app.backend
             && (with_summaries
                 || severity > Severity::Info
@@ -213,7 +212,7 @@ pub(crate) fn parse_last_index(text: &str) -> ApiResult<Index> {
         })
 }
 
-fn parse_start(query: &QueryParameters<'_>, index: u64) -> ApiResult<FollowStart> {
+fn parse_start(query: &QueryParameters, index: u64) -> ApiResult<FollowStart> {
     let start = match query.get("from") {
         None if index == 0 => return Ok(FollowStart::Backlog),
         None => return Ok(FollowStart::At(Index(index))),
@@ -240,7 +239,7 @@ fn parse_start(query: &QueryParameters<'_>, index: u64) -> ApiResult<FollowStart
     Ok(start)
 }
 
-fn parse_format(query: &QueryParameters<'_>, transport: Transport) -> ApiResult<Option<Format>> {
+fn parse_format(query: &QueryParameters, transport: Transport) -> ApiResult<Option<Format>> {
     let is_websocket = transport == Transport::WebSocket;
     match query.get("format") {
         None => Ok(None),
@@ -260,29 +259,11 @@ fn parse_format(query: &QueryParameters<'_>, transport: Transport) -> ApiResult<
 }
 
 /// Parses the interval of heartbeats, which is at least [`HEARTBEAT_MIN`] and at most the server's own.
-fn parse_heartbeat(query: &QueryParameters<'_>, server_interval: Duration) -> ApiResult<Duration> {
-    let Some(text) = query.get("heartbeat") else {
-        return Ok(server_interval);
-    };
-    match text.parse() {
-        Ok(GoDuration(interval)) if !interval.is_zero() => {
-            Ok(interval.max(HEARTBEAT_MIN).min(server_interval))
-        }
-        _ => Err(ApiError::new(
-            ErrorCode::HeartbeatInvalid,
-            format!(
-                "heartbeat={} is not a duration: use, for example, 5s",
-                excerpt(text)
-            ),
-        )),
+fn parse_heartbeat(query: &QueryParameters, server_interval: Duration) -> ApiResult<Duration> {
+    let expected = "a duration: use, for example, 5s";
+    let duration = |text: &str| text.parse::<GoDuration>().ok().filter(|it| !it.0.is_zero());
+    match query.converted("heartbeat", ErrorCode::HeartbeatInvalid, expected, duration)? {
+        Some(GoDuration(interval)) => Ok(interval.max(HEARTBEAT_MIN).min(server_interval)),
+        None => Ok(server_interval),
     }
-}
-
-fn parse_flag(query: &QueryParameters<'_>, name: &'static str) -> ApiResult<bool> {
-    query.flag(name).map_err(|value| {
-        ApiError::new(
-            ErrorCode::FlagInvalid,
-            format!("{name}={} is neither true nor false", excerpt(value)),
-        )
-    })
 }

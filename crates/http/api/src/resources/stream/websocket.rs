@@ -4,7 +4,7 @@ use std::task::Poll;
 
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{CloseFrame, Message, Utf8Bytes, WebSocket, WebSocketUpgrade, close_code};
-use axum::extract::{Extension, RawQuery, State};
+use axum::extract::{Extension, State};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::SinkExt;
@@ -28,6 +28,7 @@ use crate::error::{ApiError, ApiResult};
 use crate::metrics::GaugeGuard;
 use crate::protocol::frame_lines::split_lines;
 use crate::protocol::peer_address::PeerAddress;
+use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::set_timeline_header;
 use crate::resources::gluster::event::gluster_message;
 
@@ -41,7 +42,7 @@ const VERSION: HeaderValue = HeaderValue::from_static("13");
 /// `GET /v1/events`.
 pub(crate) async fn events_websocket(
     State(app): State<Arc<App>>,
-    RawQuery(query): RawQuery,
+    query: QueryParameters,
     headers: HeaderMap,
     caller: Caller,
     peer: Option<Extension<PeerAddress>>,
@@ -53,7 +54,7 @@ pub(crate) async fn events_websocket(
     };
     let peer = peer.map(|Extension(peer)| peer);
     let client = LimitedCaller::new(&caller.identity().accessor, peer.as_ref());
-    match open(app, query.as_deref(), &headers, upgrade, (caller, client)).await {
+    match open(app, &query, &headers, upgrade, (caller, client)).await {
         Ok(response) => response,
         Err(error) => error.into_response(),
     }
@@ -78,7 +79,7 @@ fn upgrade_required(rejection: &WebSocketUpgradeRejection) -> Response {
 
 async fn open(
     app: Arc<App>,
-    query: Option<&str>,
+    query: &QueryParameters,
     headers: &HeaderMap,
     mut upgrade: WebSocketUpgrade,
     (caller, client): (Caller, LimitedCaller),

@@ -4,7 +4,7 @@ pub(crate) mod metrics;
 
 use std::time::Duration;
 
-use axum::extract::{Path, RawQuery, Request};
+use axum::extract::{Path, Request};
 use serde_json::json;
 use tidings_access::{Creator, Level, Right, Token};
 use tidings_api_types::webhooks::{
@@ -44,7 +44,7 @@ const TEST_DOWN_WAIT_MAX: Duration = Duration::from_secs(1);
 const TEST_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// `GET /v1/webhooks`.
-pub(crate) async fn list(app: ServerApp, caller: Caller, RawQuery(query): RawQuery) -> ApiResult {
+pub(crate) async fn list(app: ServerApp, caller: Caller, query: QueryParameters) -> ApiResult {
     let list = ItemList {
         property: "Webhooks",
         others: Vec::new(),
@@ -54,7 +54,7 @@ pub(crate) async fn list(app: ServerApp, caller: Caller, RawQuery(query): RawQue
             Some((webhook.webhook.name, json!(description)))
         }),
     };
-    list.respond(app, query.as_deref()).await
+    list.respond(app, &query).await
 }
 
 /// `GET /v1/webhooks/{name}`.
@@ -62,9 +62,9 @@ pub(crate) async fn get(
     app: ServerApp,
     caller: Caller,
     Path(name): Path<String>,
-    RawQuery(query): RawQuery,
+    query: QueryParameters,
 ) -> ApiResult {
-    let view = read_state(&app, query.as_deref()).await?;
+    let view = read_state(&app, &query).await?;
     Ok(json_response(
         &find(&view, &caller, name)?.describe(view.index),
     ))
@@ -75,10 +75,9 @@ pub(crate) async fn put(
     app: ServerApp,
     caller: Caller,
     Path(name): Path<String>,
-    RawQuery(query): RawQuery,
+    query: QueryParameters,
     request: Request,
 ) -> ApiResult {
-    let query = QueryParameters::parse(query.as_deref());
     let mut new_only = query.strict_flag(
         "new",
         ErrorCode::NewInvalid,
@@ -185,7 +184,7 @@ pub(crate) async fn delete(app: ServerApp, caller: Caller, Path(name): Path<Stri
 pub(crate) async fn deliveries(
     app: ServerApp,
     caller: Caller,
-    RawQuery(query): RawQuery,
+    query: QueryParameters,
 ) -> ApiResult {
     let list = ItemList {
         property: "Deliveries",
@@ -197,7 +196,7 @@ pub(crate) async fn deliveries(
             Some((webhook.webhook.name, json!(status)))
         }),
     };
-    list.respond(app, query.as_deref()).await
+    list.respond(app, &query).await
 }
 
 /// `GET /v1/webhooks/{name}/attempts`.
@@ -205,10 +204,9 @@ pub(crate) async fn attempts(
     app: ServerApp,
     caller: Caller,
     Path(name): Path<String>,
-    RawQuery(query): RawQuery,
+    query: QueryParameters,
 ) -> ApiResult {
-    let view = read_state(&app, query.as_deref()).await?;
-    let query = QueryParameters::parse(query.as_deref());
+    let view = read_state(&app, &query).await?;
     let only_failed = query.strict_flag(
         "failed",
         ErrorCode::FailedInvalid,
@@ -228,9 +226,9 @@ pub(crate) async fn attempt(
     app: ServerApp,
     caller: Caller,
     Path((name, id)): Path<(String, String)>,
-    RawQuery(query): RawQuery,
+    query: QueryParameters,
 ) -> ApiResult {
-    let view = read_state(&app, query.as_deref()).await?;
+    let view = read_state(&app, &query).await?;
     let (log, id) = (
         find(&view, &caller, name)?.attempts(&view),
         attempt_id(&id)?,
@@ -296,9 +294,9 @@ pub(crate) async fn dead_letters(
     app: ServerApp,
     caller: Caller,
     Path(name): Path<String>,
-    RawQuery(query): RawQuery,
+    query: QueryParameters,
 ) -> ApiResult {
-    let view = read_state(&app, query.as_deref()).await?;
+    let view = read_state(&app, &query).await?;
     let mut dead = find(&view, &caller, name)?.dead_letters(&view);
     dead.drop_expired(view.oldest);
     let letters = dead.letters().iter().map(|letter| DeadLetter {
@@ -322,7 +320,7 @@ pub(crate) async fn retry_dead_letters(
     app: ServerApp,
     caller: Caller,
     Path(name): Path<String>,
-    RawQuery(query): RawQuery,
+    query: QueryParameters,
 ) -> ApiResult {
     resolve_dead_letters(&app, &caller, name, query, true).await
 }
@@ -332,7 +330,7 @@ pub(crate) async fn drop_dead_letters(
     app: ServerApp,
     caller: Caller,
     Path(name): Path<String>,
-    RawQuery(query): RawQuery,
+    query: QueryParameters,
 ) -> ApiResult {
     resolve_dead_letters(&app, &caller, name, query, false).await
 }
@@ -341,10 +339,9 @@ async fn resolve_dead_letters(
     app: &ServerApp,
     caller: &Caller,
     name: String,
-    query: Option<String>,
+    query: QueryParameters,
     send_again: bool,
 ) -> ApiResult {
-    let query = QueryParameters::parse(query.as_deref());
     let id = query.first("id").map(str::parse).transpose();
     let id = id.map_err(|_| {
         ApiError::new(
@@ -373,17 +370,16 @@ pub(crate) async fn test(
     app: ServerApp,
     caller: Caller,
     Path(name): Path<String>,
-    RawQuery(query): RawQuery,
+    query: QueryParameters,
     request: Request,
 ) -> ApiResult {
-    let query = QueryParameters::parse(query.as_deref());
     let everywhere = query.strict_flag(
         "everywhere",
         ErrorCode::EverywhereInvalid,
         "tests the webhook from all servers",
     )?;
     let body = read_body(&app, request.into_body(), app.config.publish.body_bytes).await?;
-    let view = read_state(&app, None).await?;
+    let view = read_state(&app, &QueryParameters::default()).await?;
     let webhook = webhook_to_test(&view, &caller, name, &body)?;
     let this_server = app.config.node_name.clone();
     let test = WebhookTest {

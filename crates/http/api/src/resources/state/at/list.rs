@@ -58,7 +58,7 @@ impl PageRequest {
         caller: &Caller,
         topic: String,
         moment: Moment,
-        query: &QueryParameters<'_>,
+        query: &QueryParameters,
     ) -> ApiResult<PageRequest> {
         // A token ends with the index of the first page, so that `at=2h` does not move.
         let token = query.get("next_token").unwrap_or(".");

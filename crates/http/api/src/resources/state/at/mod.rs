@@ -4,7 +4,7 @@ mod list;
 
 use std::sync::Arc;
 
-use axum::extract::{Path, RawQuery};
+use axum::extract::Path;
 use axum::response::{IntoResponse, Response};
 use bytes::BytesMut;
 use http::HeaderValue;
@@ -30,11 +30,10 @@ pub(crate) async fn get(
     app: ServerApp,
     caller: Caller,
     Path((topic, key)): Path<(String, String)>,
-    RawQuery(raw): RawQuery,
+    query: QueryParameters,
 ) -> ApiResult {
-    let query = QueryParameters::parse(raw.as_deref());
     let Some(moment) = parse_at(&query)? else {
-        return entries::get(app, caller, Path((topic, key)), RawQuery(raw.clone())).await;
+        return entries::get(app, caller, topic, key, query).await;
     };
     let given = entries::entry_namespace(&query)?;
     let namespace = given.unwrap_or(DEFAULT_NAMESPACE);
@@ -81,11 +80,10 @@ pub(crate) async fn list(
     app: ServerApp,
     caller: Caller,
     Path(topic): Path<String>,
-    RawQuery(raw): RawQuery,
+    query: QueryParameters,
 ) -> ApiResult {
-    let query = QueryParameters::parse(raw.as_deref());
     let Some(moment) = parse_at(&query)? else {
-        return entries::list(app, caller, Path(topic), RawQuery(raw.clone())).await;
+        return entries::list(app, caller, topic, query).await;
     };
     let request = list::PageRequest::parse(&app, &caller, topic, moment, &query).await?;
     let time_max = parse_timeout(&query)?;
@@ -103,7 +101,7 @@ pub(crate) async fn list(
     Ok(response)
 }
 
-fn parse_at(query: &QueryParameters<'_>) -> ApiResult<Option<Moment>> {
+fn parse_at(query: &QueryParameters) -> ApiResult<Option<Moment>> {
     let moment = parse_moment(query, "at")?;
     if moment.is_some() && query.get("index").is_some() {
         return Err(ApiError::new(
