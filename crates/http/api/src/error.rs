@@ -196,14 +196,8 @@ pub(crate) fn excerpt(text: &str) -> String {
 
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
-        let mut body = self.to_json().to_string();
-        body.push('\n');
-        let mut response = (
-            self.status,
-            [(header::CONTENT_TYPE, "application/json")],
-            body,
-        )
-            .into_response();
+        let json = [(header::CONTENT_TYPE, "application/json")];
+        let mut response = (self.status, json, format!("{}\n", self.to_json())).into_response();
         set_retry_after(response.headers_mut(), self.retry_after);
         response
     }
@@ -300,28 +294,13 @@ impl From<UpstreamFailure> for ApiError {
 }
 
 /// An error response in Nomad's form: a status and plain text.
-#[derive(Clone, Debug)]
-pub(crate) struct TextError {
-    status: StatusCode,
-    text: String,
-    retry_after: Option<Duration>,
-}
-
-impl From<ApiError> for TextError {
-    fn from(error: ApiError) -> TextError {
-        TextError {
-            status: error.status,
-            text: error.details.message,
-            retry_after: error.retry_after,
-        }
-    }
-}
+pub(crate) struct TextError(pub(crate) ApiError);
 
 impl IntoResponse for TextError {
     fn into_response(self) -> Response {
         // A string has the content type `text/plain; charset=utf-8`, as in Nomad.
-        let mut response = (self.status, self.text).into_response();
-        set_retry_after(response.headers_mut(), self.retry_after);
+        let mut response = (self.0.status, self.0.details.message).into_response();
+        set_retry_after(response.headers_mut(), self.0.retry_after);
         response
     }
 }

@@ -47,8 +47,8 @@ pub use backend::pool::{FireFailure, Pool, PoolEvent, PoolMember, RecordEvent};
 pub use backend::relay_catalog::RelayCatalog;
 pub use backend::status_source::{Metric, MetricFamily, StatusSource};
 pub use backend::timeline::{
-    CommandResult, PeersStatus, ProposeFailure, ReadFailure, ServerChange, ServerChangeFailure,
-    ServerStatus, SnapshotReader, SnapshotWriter, Submitted, Timeline, TimelineStatus,
+    CommandResult, ProposeFailure, ReadFailure, ServerChange, ServerChangeFailure, ServerStatus,
+    SnapshotReader, SnapshotWriter, Submitted, Timeline, TimelineStatus,
 };
 pub use backend::upstream::{
     FollowChunk, FollowEnd, FollowRequest, FollowStart, FollowStream, ForwardRequest,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream::{self, StreamExt as _};
-use http::{HeaderMap, Method, StatusCode};
+use http::{Method, StatusCode};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use sha2::{Digest as _, Sha256};
@@ -124,13 +124,9 @@ impl RelayCallers {
         presented: Bytes,
     ) -> Result<Option<Arc<Identity>>, UpstreamFailure> {
         let (asked, target) = (Instant::now(), self.target.clone());
-        let answer: Option<CheckedCaller> = request_check(
-            &**upstream,
-            target,
-            presented.clone(),
-            ErrorCode::TokenUnchecked,
-        )
-        .await?;
+        let code = ErrorCode::TokenUnchecked;
+        let answer: Option<CheckedCaller> =
+            request_check(&**upstream, target, presented.clone(), code).await?;
         let mut known = self.known.lock();
         // Requests that arrive together all ask, and the answers have any order.
         let previous = known.get(&hash);
@@ -169,13 +165,8 @@ pub(crate) async fn request_check<T: DeserializeOwned>(
     presented: Bytes,
     code: ErrorCode,
 ) -> Result<T, UpstreamFailure> {
-    let request = ForwardRequest {
-        method: Method::POST,
-        target,
-        headers: HeaderMap::new(),
-        body: presented,
-    };
-    let mut response = upstream.forward(request).await?;
+    let request = ForwardRequest::new(Method::POST, target, presented);
+    let response = upstream.forward(request).await?;
     let rejected = |message: &str| UpstreamFailure::Rejected {
         status: StatusCode::BAD_GATEWAY,
         code: code.clone(),
@@ -187,17 +178,9 @@ pub(crate) async fn request_check<T: DeserializeOwned>(
             "the servers do not let this agent check tokens: give it a token with the policy agent",
         ));
     }
-    let unreadable = || {
-        rejected(
-            "the server's answer about the token is unreadable: make sure that the servers have the same version as this agent",
-        )
-    };
-    let mut body = Vec::new();
-    while let Some(piece) = response.body.next().await {
-        body.extend_from_slice(&piece.map_err(|_| unreadable())?);
-        if body.len() > ANSWER_BYTES_MAX {
-            return Err(unreadable());
-        }
-    }
-    serde_json::from_slice(&body).map_err(|_| unreadable())
+    let body = response.read(ANSWER_BYTES_MAX).await.ok();
+    let answer = body.and_then(|body| serde_json::from_slice(&body).ok());
+    answer.ok_or_else(|| {
+rejected("the server's answer about the token is unreadable: make sure that the servers have the same version as this agent")
+})
 }

@@ -50,7 +50,7 @@ impl WrongTokens {
     /// Records a wrong token. Returns how long to wait before the response is sent:
     ///
     /// ```ignore
-    /// let delay = app.wrong_tokens.record(peer);
+    /// let delay = app.shared.wrong_tokens.record(peer);
     /// tokio::time::sleep(delay).await;
     /// ```
     ///

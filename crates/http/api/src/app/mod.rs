@@ -3,6 +3,7 @@ pub(crate) mod past_lists;
 pub(crate) mod payload_validation;
 pub(crate) mod permits;
 pub(crate) mod question_slots;
+mod stamper;
 
 use std::fmt;
 use std::ops::Deref;
@@ -17,7 +18,6 @@ use tidings_event_types::{PayloadValidatorCache, PayloadValidators, RuleCache};
 use tidings_history::{EventTimes, Indexes};
 use tidings_timeline::{Stamper, StateView};
 use tokio::time::Instant;
-use ulid::Ulid;
 
 use crate::access::audit_log::AuditLog;
 use crate::access::authorizer::Authorizer;
@@ -35,6 +35,7 @@ use crate::app::past_lists::PastLists;
 use crate::app::payload_validation::payload_validators;
 use crate::app::permits::Permits;
 use crate::app::question_slots::QuestionSlots;
+use crate::app::stamper::stamper;
 use crate::backend::Backend;
 use crate::backend::current_rules::current_rules;
 use crate::backend::pool::Pool;
@@ -57,15 +58,16 @@ pub struct ApiShared {
     pub(crate) counters: Counters,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) started: Instant,
+    /// The Serf pool, unless the agent belongs to none.
     pub(crate) pool: Option<Arc<dyn Pool>>,
     pub(crate) status_sources: Vec<Arc<dyn StatusSource>>,
     pub(crate) payload_validators: Arc<PayloadValidatorCache>,
     rule_cache: Arc<RuleCache>,
-    relay_catalog: Arc<RelayCatalog>,
+    pub(crate) relay_catalog: Arc<RelayCatalog>,
     pub(crate) indexes: Option<Arc<Indexes>>,
-    question_slots: Arc<QuestionSlots>,
-    limits_by_address: Arc<LimitsByAddress>,
-    wrong_tokens: Arc<WrongTokens>,
+    pub(crate) question_slots: Arc<QuestionSlots>,
+    pub(crate) limits_by_address: Arc<LimitsByAddress>,
+    pub(crate) wrong_tokens: Arc<WrongTokens>,
     inboxes: Option<Arc<Inboxes>>,
 }
 
@@ -92,27 +94,21 @@ impl ApiShared {
     }
 
     /// Adds the pool that the agent belongs to.
-    pub fn with_pool(self, pool: Arc<dyn Pool>) -> ApiShared {
-        ApiShared {
-            pool: Some(pool),
-            ..self
-        }
+    pub fn with_pool(mut self, pool: Arc<dyn Pool>) -> ApiShared {
+        self.pool = Some(pool);
+        self
     }
 
     /// Adds the indexes of the history. Without them, questions read all of it.
-    pub fn with_indexes(self, indexes: Arc<Indexes>) -> ApiShared {
-        ApiShared {
-            indexes: Some(indexes),
-            ..self
-        }
+    pub fn with_indexes(mut self, indexes: Arc<Indexes>) -> ApiShared {
+        self.indexes = Some(indexes);
+        self
     }
 
     /// Adds the agent's inboxes. Without them, a server has no spool for deliveries, and a relay accepts none.
-    pub fn with_inboxes(self, task: &InboxTask) -> ApiShared {
-        ApiShared {
-            inboxes: Some(Arc::clone(&task.inboxes)),
-            ..self
-        }
+    pub fn with_inboxes(mut self, task: &InboxTask) -> ApiShared {
+        self.inboxes = Some(Arc::clone(&task.inboxes));
+        self
     }
 
     /// The validators of event payloads, for other inputs that accept events from programs.
@@ -158,11 +154,11 @@ impl Default for ApiShared {
 pub(crate) struct App {
     pub(crate) config: ApiConfig,
     pub(crate) backend: Backend,
+    pub(crate) shared: ApiShared,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) authorizer: Authorizer,
     pub(crate) denial_check: DenialCheck,
     pub(crate) callers: Callers,
-    pub(crate) counters: Counters,
     pub(crate) inboxes: Arc<Inboxes>,
     pub(crate) jwt_callers: JwtCallers,
     pub(crate) refusal_log: RefusalLog,
@@ -170,31 +166,17 @@ pub(crate) struct App {
     pub(crate) relay_applications: RelayApplications,
     pub(crate) audit_log: AuditLog,
     pub(crate) shutdown: ShutdownSignal,
-    pub(crate) started: Instant,
     pub(crate) permits: Permits,
     pub(crate) past_lists: Arc<PastLists>,
-    /// The Serf pool, unless the agent belongs to none.
-    pub(crate) pool: Option<Arc<dyn Pool>>,
-    pub(crate) status_sources: Vec<Arc<dyn StatusSource>>,
     pub(crate) event_times: Arc<Mutex<EventTimes>>,
-    pub(crate) indexes: Option<Arc<Indexes>>,
-    pub(crate) question_slots: Arc<QuestionSlots>,
-    pub(crate) limits_by_address: Arc<LimitsByAddress>,
-    pub(crate) wrong_tokens: Arc<WrongTokens>,
-    payload_validators: Arc<PayloadValidatorCache>,
     current_rules: Arc<dyn CurrentRules>,
-    pub(crate) relay_catalog: Arc<RelayCatalog>,
 }
 
 impl App {
     pub(crate) fn new(backend: Backend, config: ApiConfig, shared: &ApiShared) -> App {
         let inboxes = shared.inboxes.clone().unwrap_or_else(|| {
-            Arc::new(Inboxes::new(
-                &backend,
-                &config.node_name,
-                &config.limits,
-                None,
-            ))
+            let (node, limits) = (&config.node_name, &config.limits);
+            Arc::new(Inboxes::new(&backend, node, limits, None))
         });
         inboxes.set_limits(&config.limits);
         App {
@@ -202,29 +184,20 @@ impl App {
             authorizer: Authorizer::new(&config.http),
             denial_check: DenialCheck::default(),
             callers: Callers::default(),
-            counters: shared.counters.clone(),
             jwt_callers: JwtCallers::new(config.delivery.networks.proxy().cloned()),
             refusal_log: RefusalLog::default(),
             relay_callers: RelayCallers::new(config.http.token.is_some()),
             relay_applications: RelayApplications::default(),
             audit_log: AuditLog::default(),
             current_rules: shared.current_rules(&backend),
-            relay_catalog: shared.relay_catalog(),
             config,
             backend,
             metrics: Arc::clone(&shared.metrics),
             shutdown: ShutdownSignal::default(),
-            started: shared.started,
             permits: Permits::new(),
             past_lists: Arc::default(),
-            pool: shared.pool.clone(),
-            status_sources: shared.status_sources.clone(),
             event_times: Arc::default(),
-            indexes: shared.indexes.clone(),
-            question_slots: Arc::clone(&shared.question_slots),
-            limits_by_address: Arc::clone(&shared.limits_by_address),
-            wrong_tokens: Arc::clone(&shared.wrong_tokens),
-            payload_validators: shared.payload_validators(),
+            shared: shared.clone(),
         }
     }
 
@@ -237,13 +210,7 @@ impl App {
 
     /// Adds `Id`, `Time`, `Node` and `Source` to events that lack them.
     pub(crate) fn stamper(&self) -> Stamper {
-        let mut stamper = Stamper::new(
-            self.config.node_name.as_str(),
-            SOURCE,
-            Ulid::generate().random(),
-        );
-        stamper.set_time(clock::now());
-        stamper
+        stamper(&self.config.node_name, SOURCE)
     }
 
     /// Finds the owner of a bearer token on a server: one of its own tokens, or one of another issuer.
@@ -276,7 +243,7 @@ impl App {
     }
 
     pub(crate) fn payload_validators(&self) -> Arc<PayloadValidators> {
-        payload_validators(&self.backend, &self.payload_validators)
+        payload_validators(&self.backend, &self.shared.payload_validators)
     }
 }
 

@@ -3,10 +3,8 @@
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use axum::body::Body;
-use bytes::Bytes;
-use http::{HeaderMap, Method, StatusCode};
-use http_body_util::{BodyExt as _, Limited};
+use axum::BoxError;
+use http::StatusCode;
 use tidings_api_types::catalog::TypeList;
 use tidings_event_types::{PayloadValidatorCache, RegisteredType, RuleCache};
 use tokio::sync::Mutex;
@@ -81,7 +79,8 @@ impl RelayCatalog {
                 *fetched_at = Some(began);
                 true
             }
-            Err(reason) => {
+            Err(error) => {
+                let reason = error.to_string();
                 debug!(reason, "cannot fetch the registered event types");
                 false
             }
@@ -90,20 +89,14 @@ impl RelayCatalog {
 }
 
 /// Fetches the types that have a checked schema or rules.
-async fn fetch(upstream: &Arc<dyn Upstream>) -> Result<Vec<RegisteredType>, String> {
+async fn fetch(upstream: &Arc<dyn Upstream>) -> Result<Vec<RegisteredType>, BoxError> {
     let mut types = Vec::new();
     let mut next = String::new();
     loop {
-        let request = ForwardRequest {
-            method: Method::GET,
-            target: format!(
-                "/v1/catalog?checked=true&rules=true&whole_rules=true&per_page=1000&next_token={next}"
-            ),
-            headers: HeaderMap::new(),
-            body: Bytes::new(),
-        };
-        let response = upstream.forward(request).await;
-        let response = response.map_err(|failure| failure.to_string())?;
+        let request = ForwardRequest::get(format!(
+            "/v1/catalog?checked=true&rules=true&whole_rules=true&per_page=1000&next_token={next}"
+        ));
+        let response = upstream.forward(request).await?;
         if response.status == StatusCode::FORBIDDEN {
             static WARNING: Once = Once::new();
             WARNING.call_once(|| {
@@ -111,14 +104,11 @@ async fn fetch(upstream: &Arc<dyn Upstream>) -> Result<Vec<RegisteredType>, Stri
             });
         }
         if response.status != StatusCode::OK {
-            return Err(format!("a server returned {}", response.status));
+            return Err(format!("a server returned {}", response.status).into());
         }
         let token = response.headers.get("x-nomad-nexttoken");
         let token = token.and_then(|token| Some(token.to_str().ok()?.to_owned()));
-        let body = Limited::new(Body::from_stream(response.body), PAGE_BYTES_MAX);
-        let body = body.collect().await.map_err(|error| error.to_string())?;
-        let page: TypeList =
-            serde_json::from_slice(&body.to_bytes()).map_err(|error| error.to_string())?;
+        let page: TypeList = serde_json::from_slice(&response.read(PAGE_BYTES_MAX).await?)?;
         types.extend(page.types);
         // Servers of earlier versions send all types in one page.
         let Some(token) = token else { break };

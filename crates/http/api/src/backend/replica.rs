@@ -11,8 +11,8 @@ use tidings_timeline::{Broker, EncodedCommands, StateView};
 use tokio::sync::watch;
 
 use crate::backend::timeline::{
-    CommandResult, PeersStatus, ProposeFailure, ReadFailure, ServerChange, ServerChangeFailure,
-    ServerStatus, SnapshotReader, SnapshotWriter, Submitted, Timeline, TimelineStatus,
+    CommandResult, ProposeFailure, ReadFailure, ServerChange, ServerChangeFailure, ServerStatus,
+    SnapshotReader, SnapshotWriter, Submitted, Timeline, TimelineStatus,
 };
 
 impl Timeline for Replica {
@@ -161,13 +161,7 @@ impl Timeline for Replica {
             queued_groups: status.queue_groups as u64,
             queued_bytes: status.queue_bytes as u64,
             not_ready,
-            peers: status.peers.map(|peers| PeersStatus {
-                connections: peers.connections as u64,
-                connections_rejected: peers.connections_refused,
-                buffered_bytes: peers.buffered_bytes,
-                buffered_bytes_max: peers.buffered_bytes_max,
-                messages_rejected: peers.messages_refused,
-            }),
+            peers: status.peers,
         }
     }
 }

@@ -6,7 +6,8 @@ use thiserror::Error;
 use tidings_api_types::ErrorCode;
 use tidings_event::Index;
 use tidings_raft::{
-    CompressionStatus, RestoreScope, Restored, SaveHistory, SnapshotFileError, SnapshotInfo,
+    CompressionStatus, PeersStatus, RestoreScope, Restored, SaveHistory, SnapshotFileError,
+    SnapshotInfo,
 };
 use tidings_timeline::{Broker, EncodedCommands, Outcome, StateView};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -293,19 +294,4 @@ pub struct TimelineStatus {
     pub not_ready: Option<String>,
     /// Connections from other servers; `None` on a single server.
     pub peers: Option<PeersStatus>,
-}
-
-/// Connections from other servers.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct PeersStatus {
-    /// Number of open connections.
-    pub connections: u64,
-    /// Connections that were rejected because there were too many.
-    pub connections_rejected: u64,
-    /// Bytes of messages that are being received or processed.
-    pub buffered_bytes: u64,
-    /// Limit of `buffered_bytes`.
-    pub buffered_bytes_max: u64,
-    /// Messages that were rejected because of that limit.
-    pub messages_rejected: u64,
 }

@@ -10,10 +10,13 @@ use std::io;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use axum::BoxError;
+use axum::body::Body;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use http::{HeaderMap, Method, StatusCode};
+use http_body_util::{BodyExt, Limited};
 use serde_json::Value;
 use thiserror::Error;
 use tidings_api_types::ErrorCode;
@@ -155,6 +158,23 @@ pub struct ForwardRequest {
     pub body: Bytes,
 }
 
+impl ForwardRequest {
+    /// A request without headers.
+    pub fn new(method: Method, target: impl Into<String>, body: impl Into<Bytes>) -> Self {
+        ForwardRequest {
+            method,
+            target: target.into(),
+            headers: HeaderMap::new(),
+            body: body.into(),
+        }
+    }
+
+    /// A GET request without headers.
+    pub fn get(target: impl Into<String>) -> Self {
+        ForwardRequest::new(Method::GET, target, Bytes::new())
+    }
+}
+
 /// A server's response to a forwarded request.
 pub struct ForwardResponse {
     /// Its status.
@@ -163,6 +183,14 @@ pub struct ForwardResponse {
     pub headers: HeaderMap,
     /// Its body, while it arrives.
     pub body: BoxStream<'static, Result<Bytes, io::Error>>,
+}
+
+impl ForwardResponse {
+    /// Reads the whole body. Fails if it has more than `bytes_max`.
+    pub(crate) async fn read(self, bytes_max: usize) -> Result<Bytes, BoxError> {
+        let body = Limited::new(Body::from_stream(self.body), bytes_max);
+        Ok(body.collect().await?.to_bytes())
+    }
 }
 
 /// Why the servers did not execute a request.

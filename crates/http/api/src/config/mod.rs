@@ -90,12 +90,6 @@ pub struct HttpConfig {
     /// Size of a request's head; larger ones get `431`. Default 32 KiB: enough for a percent-encoded filter of
     /// 2 KiB and many topics.
     pub header_bytes_max: usize,
-    /// Headers of a request. Default 100, which is the HTTP library's default: any other value costs an
-    /// allocation per request.
-    pub headers_max: usize,
-    /// Buffer of an HTTP/1 connection. It starts at 8 KiB and grows up to this size while a body arrives
-    /// faster than it is processed. Default 64 KiB. At least 8 KiB, the minimum of the HTTP library.
-    pub buffer_bytes_max: usize,
     /// Concurrent requests on an HTTP/2 connection. Default 16, because each may have a response in memory that
     /// the client does not read.
     pub http2_streams_max: u32,
@@ -146,8 +140,6 @@ impl Default for HttpConfig {
             write_stall: Duration::from_secs(40),
             shutdown_grace: Duration::from_secs(5),
             header_bytes_max: 32 << 10,
-            headers_max: 100,
-            buffer_bytes_max: 64 << 10,
             http2_streams_max: 16,
             host_names: Vec::new(),
             cors_origins: Vec::new(),
@@ -172,16 +164,8 @@ pub struct StreamConfig {
     /// How many of them one token may have, or one address without a token; further ones get `503`. Default
     /// [`ClientShare::Half`].
     pub streams_per_client_max: ClientShare,
-    /// Size at which a write stops joining small slices. Default 256 KiB.
-    pub chunk_bytes: usize,
     /// `topic=` parameters of a request. Default 256.
     pub topics_max: usize,
-    /// Size of a WebSocket message from a client. The server ignores these messages. Default 64 KiB.
-    pub websocket_message_bytes: usize,
-    /// Read buffer of a WebSocket. Default 4 KiB.
-    pub websocket_read_buffer: usize,
-    /// Write buffer of a WebSocket. Default 16 KiB.
-    pub websocket_write_buffer: usize,
     /// How long the server waits for the client's Close after its own. Default 2 s.
     pub websocket_close_wait: Duration,
 }
@@ -194,11 +178,7 @@ impl Default for StreamConfig {
             heartbeat: Duration::from_secs(30),
             streams_max: 16_384,
             streams_per_client_max: ClientShare::Half,
-            chunk_bytes: 256 << 10,
             topics_max: 256,
-            websocket_message_bytes: 64 << 10,
-            websocket_read_buffer: 4 << 10,
-            websocket_write_buffer: 16 << 10,
             websocket_close_wait: Duration::from_secs(2),
         }
     }

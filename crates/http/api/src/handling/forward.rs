@@ -42,7 +42,7 @@ pub(crate) async fn forward(
     request: Request,
 ) -> ApiResult {
     let (parts, body) = request.into_parts();
-    let body = read_body(app, body, app.config.publish.body_bytes).await?;
+    let body = read_body(app, body).await?;
     let names_inboxes = parts.uri.path().starts_with("/v1/inboxes") && app.inboxes.is_enabled();
     let origin = names_inboxes.then(|| inbox_origin(app, &parts.uri, &parts.headers));
     let mut request = forward_request(parts, Bytes::copy_from_slice(&body));

@@ -109,7 +109,7 @@ pub(crate) fn with_index_headers(
     headers.insert("x-nomad-index", HeaderValue::from(index.get().max(1)));
     // Without any contact yet, the leader has been silent at least since the start.
     let silence = app.timeline.last_contact();
-    let silence = silence.unwrap_or_else(|| app.started.elapsed());
+    let silence = silence.unwrap_or_else(|| app.shared.started.elapsed());
     let silence_ms = u64::try_from(silence.as_millis()).unwrap_or(u64::MAX);
     headers.insert("x-nomad-lastcontact", HeaderValue::from(silence_ms));
     let has_leader = app.timeline.has_leader();

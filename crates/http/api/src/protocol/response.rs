@@ -1,6 +1,6 @@
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use http::{HeaderMap, HeaderValue, StatusCode, header};
+use http::{HeaderMap, HeaderValue, header};
 use serde::Serialize;
 use tidings_timeline::TimelineId;
 
@@ -20,14 +20,17 @@ pub(crate) fn json_response(value: &impl Serialize) -> Response {
     }
 }
 
+/// Like [`json_response`], but with the fields in the order of the type.
+pub(crate) fn ordered_json_response(value: &impl Serialize) -> Response {
+    match serde_json::to_string(value) {
+        Ok(json) => json_text_response(json + "\n"),
+        Err(error) => ApiError::internal(error).into_response(),
+    }
+}
+
 /// A 200 response with JSON that is serialized already.
 pub(crate) fn json_text_response(body: impl Into<Bytes>) -> Response {
-    (
-        StatusCode::OK,
-        [(header::CONTENT_TYPE, "application/json")],
-        body.into(),
-    )
-        .into_response()
+    ([(header::CONTENT_TYPE, "application/json")], body.into()).into_response()
 }
 
 /// Sets the timeline's ID, once it has one.

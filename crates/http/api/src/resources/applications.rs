@@ -19,7 +19,7 @@ use crate::app::{App, ServerApp};
 use crate::error::{ApiError, ApiResult};
 use crate::handling::freshness::read_latest_state;
 use crate::handling::propose::{delete_record, write_record};
-use crate::handling::request_body::{read_body, read_json};
+use crate::handling::request_body::{read_json, read_limited};
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::json_response;
 use crate::resources::policies::{check_policies, unguarded_warning};
@@ -41,7 +41,7 @@ pub(crate) async fn check(
     request: Request,
 ) -> ApiResult {
     let knows_policies = query.flag(POLICIES_PARAMETER) == Ok(true);
-    let presented = read_body(&app, request.into_body(), TOKEN_CHECK_BYTES_MAX).await?;
+    let presented = read_limited(&app, request.into_body(), TOKEN_CHECK_BYTES_MAX).await?;
     let view = app.state();
     let mut check = check_for_relay(&app, &view, &id, &presented, knows_policies);
     if matches!(check, TokenCheck::Unknown | TokenCheck::Removed) {
@@ -117,14 +117,8 @@ pub(crate) async fn put(app: ServerApp, Path(id): Path<String>, request: Request
             "there are {APPLICATIONS_MAX} applications, which is the maximum: remove one first"
         )));
     }
-    let (old_secret, old_role, old_policies) = match previous {
-        Some(previous) => (
-            Some(previous.secret),
-            Some(previous.role),
-            previous.policies,
-        ),
-        None => (None, None, Vec::new()),
-    };
+    let previous = previous.map(|it| (Some(it.secret), Some(it.role), it.policies));
+    let (old_secret, old_role, old_policies) = previous.unwrap_or_default();
     let secret = change.secret.or(old_secret).ok_or_else(|| {
         invalid("a new application needs a Secret, with which it signs its tokens".to_owned())
     })?;

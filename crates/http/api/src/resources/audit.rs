@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use axum::extract::Request;
-use http::{HeaderMap, Method, StatusCode};
+use http::{Method, StatusCode};
 use serde_json::value::to_raw_value;
 use tidings_api_types::access::audit::{AuditEntry, AuditedRequest, ReportingRelay};
 use tidings_api_types::{Done, ErrorCode};
@@ -20,7 +20,7 @@ use crate::backend::Backend;
 use crate::backend::upstream::{ForwardRequest, Upstream};
 use crate::error::{ApiError, ApiResult};
 use crate::handling::propose::propose;
-use crate::handling::request_body::read_body;
+use crate::handling::request_body::read_limited;
 use crate::protocol::clock;
 use crate::protocol::response::json_response;
 
@@ -64,9 +64,7 @@ async fn store(app: &App, entry: &AuditEntry) {
         return;
     }
     let stored = match &app.backend {
-        Backend::Server(_) => publish(app, entry)
-            .await
-            .map_err(|error| error.details.message),
+        Backend::Server(_) => publish(app, entry).await.map_err(|it| it.details.message),
         Backend::Relay(upstream) => report(&**upstream, entry).await,
     };
     if let Err(reason) = stored {
@@ -89,7 +87,7 @@ pub(crate) async fn record_denied(app: ServerApp, caller: Caller, request: Reque
         accessor: caller.identity().accessor.clone(),
         address: address_of(&request),
     };
-    let body = read_body(&app, request.into_body(), REPORT_BYTES_MAX).await?;
+    let body = read_limited(&app, request.into_body(), REPORT_BYTES_MAX).await?;
     let mut entry: AuditEntry = serde_json::from_slice(&body)
         .map_err(|error| ApiError::new(ErrorCode::ReportInvalid, error.to_string()))?;
     entry.relay = Some(relay);
@@ -103,12 +101,7 @@ pub(crate) async fn record_denied(app: ServerApp, caller: Caller, request: Reque
 /// Reports a denied request to a server. The error is a sentence.
 async fn report(upstream: &dyn Upstream, entry: &AuditEntry) -> Result<(), String> {
     let body = serde_json::to_vec(entry).map_err(|error| error.to_string())?;
-    let reporting = upstream.forward(ForwardRequest {
-        method: Method::POST,
-        target: DENIED_PATH.to_owned(),
-        headers: HeaderMap::new(),
-        body: body.into(),
-    });
+    let reporting = upstream.forward(ForwardRequest::new(Method::POST, DENIED_PATH, body));
     match timeout(REPORT_WAIT_MAX, reporting).await {
         Ok(Ok(response)) if response.status == StatusCode::OK => Ok(()),
         Ok(Ok(response)) => Err(format!(

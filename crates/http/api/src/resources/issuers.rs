@@ -18,9 +18,8 @@ use crate::handling::freshness::read_latest_state;
 use crate::handling::propose::{delete_record, write_record};
 use crate::handling::request_body::read_json;
 use crate::protocol::response::json_response;
-use crate::resources::policies::{check_policies, unguarded_warning};
+use crate::resources::policies::{check_name, check_policies, unguarded_warning};
 
-const NAME_BYTES_MAX: usize = 64;
 /// How long a request to store an issuer waits for its keys.
 const KEYS_WAIT_MAX: Duration = Duration::from_secs(2);
 
@@ -46,12 +45,7 @@ pub(crate) async fn get(app: ServerApp, Path(name): Path<String>) -> ApiResult {
 /// `PUT /v1/issuers/{name}`.
 pub(crate) async fn put(app: ServerApp, Path(name): Path<String>, request: Request) -> ApiResult {
     let invalid = |message: String| ApiError::new(ErrorCode::IssuerInvalid, message);
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
-    if !(1..=NAME_BYTES_MAX).contains(&name.len()) || !name.bytes().all(is_allowed) {
-        return Err(invalid(format!(
-            "invalid issuer name: use 1 to {NAME_BYTES_MAX} characters of a-z, A-Z, 0-9, '-', '_' and '.'"
-        )));
-    }
+    check_name("issuer", &name, ErrorCode::IssuerInvalid)?;
     let issuer: Issuer = read_json(&app, request, ErrorCode::IssuerInvalid).await?;
     issuer.check().map_err(|error| invalid(error.to_string()))?;
     let view = read_latest_state(&app).await?;

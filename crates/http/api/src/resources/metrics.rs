@@ -8,13 +8,13 @@ use axum::response::IntoResponse;
 use http::{HeaderMap, header};
 use tidings_event::Index;
 use tidings_prometheus::{Exposition, MetricsFormat, label};
-use tidings_raft::CompressionStatus;
+use tidings_raft::{CompressionStatus, PeersStatus};
 
 use crate::access::caller::Caller;
 use crate::app::App;
 use crate::backend::Backend;
-use crate::backend::timeline::{PeersStatus, Timeline, TimelineStatus};
-use crate::error::ApiResult;
+use crate::backend::timeline::{ServerStatus, Timeline, TimelineStatus};
+use crate::error::{ApiError, ApiResult};
 use crate::resources::{counters, inboxes, webhooks};
 
 /// `GET /v1/metrics`.
@@ -33,8 +33,12 @@ pub(crate) async fn metrics(
             let is_ready = status.not_ready.is_none();
             agent_metrics(&app, status.newest, is_ready, &mut text);
             timeline_metrics(&**timeline, &status, &mut text);
-            text = webhooks::metrics::render(timeline.state(), text).await?;
-            text = counters::render_metrics(&app, timeline, caller, text).await?;
+            let view = timeline.state();
+            let append = move |text: &mut _| webhooks::metrics::append(&view, text);
+            text = append_on_another_thread(text, "webhooks", append).await?;
+            let report = counters::report(&app, timeline).await;
+            let append = move |text: &mut _| counters::append_metrics(&report, &caller, text);
+            text = append_on_another_thread(text, "counters", append).await?;
             Vec::new()
         }
         Backend::Relay(upstream) => {
@@ -43,11 +47,13 @@ pub(crate) async fn metrics(
             upstream.metrics()
         }
     };
-    text = inboxes::metrics::render(&app.inboxes, text).await?;
-    if let Some(pool) = &app.pool {
+    let inboxes = Arc::clone(&app.inboxes);
+    let append = move |text: &mut _| inboxes::metrics::append(&inboxes, text);
+    text = append_on_another_thread(text, "inboxes", append).await?;
+    if let Some(pool) = &app.shared.pool {
         metrics.extend(pool.metrics().await);
     }
-    let sources = || app.status_sources.iter();
+    let sources = || app.shared.status_sources.iter();
     metrics.extend(sources().flat_map(|source| source.metrics()));
     for metric in metrics {
         match metric.is_counter {
@@ -63,6 +69,19 @@ pub(crate) async fn metrics(
         (header::VARY, "Accept"),
     ];
     Ok((head, text.into_text()).into_response())
+}
+
+/// Appends the metrics of these `objects`. Thousands of series take long enough to delay other requests.
+async fn append_on_another_thread(
+    mut text: Exposition,
+    objects: &str,
+    append: impl FnOnce(&mut Exposition) + Send + 'static,
+) -> ApiResult<Exposition> {
+    let appending = tokio::task::spawn_blocking(move || {
+        append(&mut text);
+        text
+    });
+    (appending.await).map_err(|_| ApiError::internal(format!("cannot describe the {objects}")))
 }
 
 /// Metrics that servers and relays have in common.
@@ -81,7 +100,7 @@ fn agent_metrics(app: &App, newest: Index, is_ready: bool, text: &mut Exposition
         (
             "tidings_uptime_seconds",
             "Time since the agent started.",
-            app.started.elapsed().as_secs(),
+            app.shared.started.elapsed().as_secs(),
         ),
     ] {
         text.gauge(name, help, value);
@@ -90,22 +109,22 @@ fn agent_metrics(app: &App, newest: Index, is_ready: bool, text: &mut Exposition
         (
             "tidings_http_wrong_tokens_total",
             "Requests with a wrong token.",
-            app.wrong_tokens.total(),
+            app.shared.wrong_tokens.total(),
         ),
         (
             "tidings_http_address_connections_refused_total",
             "Connections that were rejected because their address had too many.",
-            app.limits_by_address.connections_rejected(),
+            app.shared.limits_by_address.connections_rejected(),
         ),
         (
             "tidings_client_streams_refused_total",
             "Event streams that were rejected because their token or address had too many.",
-            app.limits_by_address.streams_rejected(),
+            app.shared.limits_by_address.streams_rejected(),
         ),
         (
             "tidings_http_requests_limited_total",
             "Requests that were rejected because their token or address exceeded its rate.",
-            app.limits_by_address.requests_rejected.get(),
+            app.shared.limits_by_address.requests_rejected.get(),
         ),
     ] {
         text.counter(name, help, value);
@@ -285,40 +304,37 @@ fn servers_metrics(timeline: &TimelineStatus, text: &mut Exposition) {
             .as_slice(),
     );
     let lag = |matched: u64| timeline.log_last.saturating_sub(matched);
-    let lags: Vec<(String, u64)> = timeline
-        .servers
-        .iter()
-        .filter(|server| !server.is_leader)
-        .filter_map(|server| Some((label("server", &server.name), lag(server.matched?))))
-        .collect();
+    let lags = by_server(timeline, |server| {
+        server.matched.filter(|_| !server.is_leader).map(lag)
+    });
     text.labelled(
         "tidings_server_lag_entries",
         "Log entries that a server has not stored yet, as the leader knows.",
         &lags,
     );
-    let silences: Vec<(String, Duration)> = timeline
-        .servers
-        .iter()
-        .filter_map(|server| Some((label("server", &server.name), server.last_contact?)))
-        .collect();
+    let silences = by_server(timeline, |server| server.last_contact);
     text.durations(
         "tidings_server_last_contact",
         "Time since this server last heard from another one.",
         &silences,
     );
-    let skews: Vec<(String, Duration)> = timeline
-        .servers
-        .iter()
-        .filter_map(|server| {
-            let skew = Duration::from_millis(server.clock_ahead_ms?.unsigned_abs());
-            Some((label("server", &server.name), skew))
-        })
-        .collect();
+    let skews = by_server(timeline, |server| {
+        Some(Duration::from_millis(server.clock_ahead_ms?.unsigned_abs()))
+    });
     text.durations(
         "tidings_server_clock_skew",
         "Difference between another server's clock and this one's when they last connected.",
         &skews,
     );
+}
+
+/// The label and the value of each server that has one.
+fn by_server<T>(
+    timeline: &TimelineStatus,
+    value: impl Fn(&ServerStatus) -> Option<T>,
+) -> Vec<(String, T)> {
+    let series = |server: &ServerStatus| Some((label("server", &server.name), value(server)?));
+    timeline.servers.iter().filter_map(series).collect()
 }
 
 /// Metrics of the connections from other servers.
@@ -331,7 +347,7 @@ fn peers_metrics(peers: &PeersStatus, text: &mut Exposition) {
     text.counter(
         "tidings_peer_connections_refused_total",
         "Connections at the peer port that were rejected because there were too many.",
-        peers.connections_rejected,
+        peers.connections_refused,
     );
     text.gauge(
         "tidings_peer_buffered_bytes",
@@ -346,6 +362,6 @@ fn peers_metrics(peers: &PeersStatus, text: &mut Exposition) {
     text.counter(
         "tidings_peer_messages_refused_total",
         "Messages from other servers that were rejected because of that limit.",
-        peers.messages_rejected,
+        peers.messages_refused,
     );
 }

@@ -46,18 +46,13 @@ pub(crate) async fn get(app: ServerApp, Path(name): Path<String>) -> ApiResult {
 /// `PUT /v1/policies/{name}`.
 pub(crate) async fn put(app: ServerApp, Path(name): Path<String>, request: Request) -> ApiResult {
     let invalid = |message: String| ApiError::new(ErrorCode::PolicyInvalid, message);
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
-    if !(1..=NAME_BYTES_MAX).contains(&name.len()) || !name.bytes().all(is_allowed) {
-        return Err(invalid(format!(
-            "invalid policy name: use 1 to {NAME_BYTES_MAX} characters of a-z, A-Z, 0-9, '-', '_' and '.'"
-        )));
-    }
+    check_name("policy", &name, ErrorCode::PolicyInvalid)?;
     if is_built_in(&name) {
         return Err(invalid(format!(
             "the policy {name} is built in and cannot be changed: choose another name"
         )));
     }
-    let body = read_body(&app, request.into_body(), app.config.publish.body_bytes).await?;
+    let body = read_body(&app, request.into_body()).await?;
     let policy: Policy =
         serde_json::from_slice(&body).map_err(|error| invalid(error.to_string()))?;
     policy.check().map_err(|error| invalid(error.to_string()))?;
@@ -80,6 +75,18 @@ pub(crate) async fn put(app: ServerApp, Path(name): Path<String>, request: Reque
         warning: unguarded_warning(&app),
         ..PolicyInfo::new(name, &policy)
     }))
+}
+
+/// Checks the name of a policy or an issuer.
+pub(crate) fn check_name(kind: &str, name: &str, invalid: ErrorCode) -> ApiResult<()> {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    if (1..=NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(is_allowed) {
+        return Ok(());
+    }
+    let message = format!(
+        "invalid {kind} name: use 1 to {NAME_BYTES_MAX} characters of a-z, A-Z, 0-9, '-', '_' and '.'"
+    );
+    Err(ApiError::new(invalid, message))
 }
 
 /// Whether a policy names its rules, even if there are none. An empty file does not.
@@ -115,22 +122,14 @@ pub(crate) async fn delete(app: ServerApp, Path(name): Path<String>) -> ApiResul
 /// # Errors
 /// 400 for the first one that does not exist.
 pub(crate) fn check_policies(view: &StateView, policies: &[String]) -> ApiResult<()> {
-    match policies
-        .iter()
-        .find(|name| find_policy(view, name).is_none())
-    {
+    let unknown = policies.iter().find(|it| find_policy(view, it).is_none());
+    match unknown {
         None => Ok(()),
-        Some(name) => {
-            Err(ApiError::new(ErrorCode::NoPolicy, missing(name))
-                .with_status(StatusCode::BAD_REQUEST))
-        }
+        Some(name) => Err(no_policy(name).with_status(StatusCode::BAD_REQUEST)),
     }
 }
 
 fn no_policy(name: &str) -> ApiError {
-    ApiError::new(ErrorCode::NoPolicy, missing(name))
-}
-
-fn missing(name: &str) -> String {
-    format!("there is no policy {name:?}: tidings policy list shows all")
+    let message = format!("there is no policy {name:?}: tidings policy list shows all");
+    ApiError::new(ErrorCode::NoPolicy, message)
 }

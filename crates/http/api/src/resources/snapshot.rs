@@ -33,7 +33,7 @@ use crate::app::{App, ServerApp};
 use crate::error::{ApiError, ApiResult};
 use crate::handling::freshness::{Freshness, with_index_headers};
 use crate::protocol::query_parameters::QueryParameters;
-use crate::protocol::response::json_text_response;
+use crate::protocol::response::ordered_json_response;
 
 /// Time limit of a transfer: 100 GiB at 5 MB/s.
 const TRANSFER_TIME_MAX: Duration = Duration::from_secs(6 * 3600);
@@ -162,10 +162,7 @@ pub(crate) async fn restore(app: ServerApp, query: QueryParameters, body: Body) 
         snapshot_error(&error)
     })?;
     info!(index = %restored.index, "restored the state from a snapshot");
-    let mut body = serde_json::to_vec(&describe(restored))
-        .map_err(|error| ApiError::internal(format!("cannot serialize the result: {error}")))?;
-    body.push(b'\n');
-    Ok(json_text_response(body))
+    Ok(ordered_json_response(&describe(restored)))
 }
 
 fn describe(restored: tidings_raft::Restored) -> Restored {

@@ -37,13 +37,18 @@ pub(crate) async fn status(State(app): State<Arc<App>>, caller: Caller) -> ApiRe
         (status.servers, status.settings) = (None, None);
     }
     let sections = &mut status.sections;
-    if let Some(pool) = &app.pool {
+    if let Some(pool) = &app.shared.pool {
         sections.insert("Pool".to_owned(), pool.status_section().await);
     }
     if let Some(spool) = app.inboxes.status_section() {
         sections.insert("InboxSpool".to_owned(), spool);
     }
-    for source in app.status_sources.iter().filter(|it| it.has_section()) {
+    for source in app
+        .shared
+        .status_sources
+        .iter()
+        .filter(|it| it.has_section())
+    {
         sections.insert(source.name().to_owned(), source.status_section());
     }
     Ok(json_response(&status))
@@ -68,7 +73,7 @@ fn describe_briefly(app: &App, not_ready: Option<&str>) -> AgentStatus {
 fn describe_agent(app: &App, role: &str, not_ready: Option<&str>) -> AgentStatus {
     let metrics = &app.metrics;
     AgentStatus {
-        uptime_seconds: Some(app.started.elapsed().as_secs()),
+        uptime_seconds: Some(app.shared.started.elapsed().as_secs()),
         role: Some(role.to_owned()),
         not_ready: Some(not_ready.map(str::to_owned)),
         http: Some(HttpStatus {

@@ -23,7 +23,7 @@ use crate::app::ServerApp;
 use crate::error::{ApiError, ApiResult};
 use crate::handling::freshness::read_latest_state;
 use crate::handling::propose::{delete_record, write_record};
-use crate::handling::request_body::{read_body, read_json};
+use crate::handling::request_body::{read_json, read_limited};
 use crate::protocol::clock;
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::json_response;
@@ -132,7 +132,7 @@ pub(crate) async fn check(app: ServerApp, query: QueryParameters, request: Reque
         return Ok(json_response(&unlimited));
     }
     let relay = request.extensions().get().copied();
-    let presented = read_body(&app, request.into_body(), CHECKED_BYTES_MAX).await?;
+    let presented = read_limited(&app, request.into_body(), CHECKED_BYTES_MAX).await?;
     let version = app.state().records_version();
     let mut identity = app.identify(&*app.timeline, &presented).await;
     if identity.as_ref().is_err_and(ApiError::is_denial)

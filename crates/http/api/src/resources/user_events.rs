@@ -9,7 +9,6 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use http::HeaderValue;
-use serde::Serialize;
 use tidings_access::Permission;
 use tidings_api_types::ErrorCode;
 use tidings_api_types::pool::UserEvent;
@@ -26,7 +25,7 @@ use crate::handling::blocking_query::BlockingQuery;
 use crate::handling::request_body::read_body;
 use crate::metrics::GaugeGuard;
 use crate::protocol::query_parameters::QueryParameters;
-use crate::protocol::response::{json_text_response, set_no_store};
+use crate::protocol::response::{ordered_json_response, set_no_store};
 
 const INDEX_HEADER: &str = "x-consul-index";
 
@@ -44,7 +43,7 @@ fn may(caller: &Caller, permission: Permission, name: &str) -> bool {
     caller.grants().permits(permission, "", "UserEvent", name)
 }
 
-/// The event in Consul's format, whose filters are always empty.
+/// The event in Consul's format, whose filters are always empty. Responses keep Consul's order of the fields.
 fn describe(event: PoolEvent) -> UserEvent {
     UserEvent {
         id: event.id,
@@ -79,7 +78,7 @@ pub(crate) async fn fire(
             ),
         ));
     }
-    let payload = read_body(&app, body, app.config.publish.body_bytes).await?;
+    let payload = read_body(&app, body).await?;
     let payload = Bytes::copy_from_slice(&payload);
     let record = caller.is_revocable().then(|| record_as(&app, &caller));
     let event = pool.fire(name, payload, record).await.map_err(|failure| {
@@ -89,7 +88,7 @@ pub(crate) async fn fire(
         };
         ApiError::new(code, failure.to_string())
     })?;
-    respond(&describe(event))
+    Ok(ordered_json_response(&describe(event)))
 }
 
 /// Records a user event with the caller as its publisher, which Serf's messages cannot carry. If that fails, the servers
@@ -151,7 +150,7 @@ pub(crate) async fn list(
         }
     };
     let events: Vec<UserEvent> = events.into_iter().map(describe).collect();
-    let mut response = respond(&events)?;
+    let mut response = ordered_json_response(&events);
     let headers = response.headers_mut();
     headers.insert(INDEX_HEADER, HeaderValue::from(index));
     set_no_store(headers);
@@ -168,17 +167,9 @@ fn index_of(event: &PoolEvent) -> u64 {
 
 /// The agent's pool, or an error if it belongs to none.
 pub(crate) fn require_pool(app: &App) -> ApiResult<&Arc<dyn Pool>> {
-    app.pool.as_ref().ok_or_else(|| {
+    app.shared.pool.as_ref().ok_or_else(|| {
         ApiError::new(ErrorCode::NoPool,
             "this agent does not belong to a pool: set serf.bind (flag --gossip) to an address, or ask another agent",
         )
     })
-}
-
-/// Keeps the fields in the order that Consul sends.
-fn respond(value: &impl Serialize) -> ApiResult {
-    let mut body = serde_json::to_vec(value)
-        .map_err(|error| ApiError::internal(format!("cannot serialize an event: {error}")))?;
-    body.push(b'\n');
-    Ok(json_text_response(body))
 }

@@ -248,7 +248,7 @@ async fn verify_request(
     body: &mut Body,
 ) -> ApiResult<()> {
     let whole = std::mem::take(body);
-    let whole = read_body(app, whole, app.config.publish.body_bytes).await?;
+    let whole = read_body(app, whole).await?;
     *body = Body::from(Bytes::copy_from_slice(&whole));
     let verified = token.verify_request(parts, &whole);
     verified.map_err(|rejection| Denied::Application(rejection).into())

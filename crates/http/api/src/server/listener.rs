@@ -59,6 +59,9 @@ const FIRST_REQUEST_GRACE: Duration = Duration::from_millis(200);
 
 /// Smallest buffer limit that the HTTP library accepts.
 const BUFFER_BYTES_MIN: usize = 8 << 10;
+/// Buffer of a connection. Over HTTP/1, it starts at 8 KiB and grows up to this size while a body arrives faster than it
+/// is processed.
+const BUFFER_BYTES_MAX: usize = 64 << 10;
 /// How often an idle HTTP/2 connection is pinged, and how long the client may take to respond.
 const HTTP2_PING_INTERVAL: Duration = Duration::from_secs(30);
 const HTTP2_PING_TIMEOUT: Duration = Duration::from_secs(20);
@@ -162,7 +165,7 @@ impl ApiServer {
             let permit = has_slot
                 .then(|| Arc::clone(&slots).try_acquire_owned().ok())
                 .flatten();
-            let by_address = &self.app.limits_by_address;
+            let by_address = &self.app.shared.limits_by_address;
             let slots = permit
                 .ok_or_else(too_many_connections)
                 .and_then(|permit| Ok((permit, by_address.connect(peer.into(), http)?)));
@@ -340,21 +343,17 @@ struct Protocols {
 
 impl Protocols {
     fn new(config: &HttpConfig) -> Protocols {
-        let buffer = config.buffer_bytes_max.max(BUFFER_BYTES_MIN);
         let mut http1 = http1::Builder::new();
         http1
             .timer(TokioTimer::new())
             .header_read_timeout(config.header_timeout)
-            .max_buf_size(buffer)
+            .max_buf_size(BUFFER_BYTES_MAX)
             .max_header_size(config.header_bytes_max);
-        if config.headers_max != HttpConfig::default().headers_max {
-            http1.max_headers(config.headers_max);
-        }
         let mut http2 = http2::Builder::new(TokioExecutor::new());
         http2
             .timer(TokioTimer::new())
             .max_concurrent_streams(config.http2_streams_max)
-            .max_send_buf_size(buffer)
+            .max_send_buf_size(BUFFER_BYTES_MAX)
             .max_header_list_size(u32::try_from(config.header_bytes_max).unwrap_or(u32::MAX))
             .keep_alive_interval(HTTP2_PING_INTERVAL)
             .keep_alive_timeout(HTTP2_PING_TIMEOUT);

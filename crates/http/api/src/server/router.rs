@@ -123,7 +123,7 @@ pub(crate) async fn identify_client(
         return next.run(request).await;
     };
     request.extensions_mut().insert(client);
-    let slot = match app.limits_by_address.connect(client, http) {
+    let slot = match app.shared.limits_by_address.connect(client, http) {
         Ok(slot) => slot,
         Err(error) => return reject_connection(&app, &request, error),
     };
@@ -296,7 +296,7 @@ impl Gate {
                     && presented_token(&parts.headers).is_some()
                     && let Some(peer) = peer
                 {
-                    sleep(self.app.wrong_tokens.record(*peer)).await;
+                    sleep(self.app.shared.wrong_tokens.record(*peer)).await;
                 }
                 let mut response = error_response(path, &parts.headers, error);
                 response.extensions_mut().insert(DeniedAccessor(accessor));
@@ -307,7 +307,7 @@ impl Gate {
 
     /// Applies the limits on what one caller may send per second.
     fn limit_rate(&self, caller: &Caller, parts: &Parts, body: Body) -> ApiResult<Body> {
-        let (limits, http) = (&self.app.limits_by_address, &self.app.config.http);
+        let (limits, http) = (&self.app.shared.limits_by_address, &self.app.config.http);
         if !LimitsByAddress::are_rates_limited(http) {
             return Ok(body);
         }

@@ -10,11 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, future};
 
-use axum::body::Body;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
-use http_body_util::{BodyExt as _, Limited};
 use parking_lot::RwLock;
 use serde::de::DeserializeOwned;
 use tidings_api_types::inboxes::{InboxKeyList, RelayedDeliveries, RelayedResult, RelayedResults};
@@ -152,12 +150,7 @@ impl RelayInboxes {
 
     async fn fetch(&self) -> ApiResult<()> {
         let version = self.version.read().clone();
-        let request = ForwardRequest {
-            method: Method::GET,
-            target: format!("{KEYS_PATH}?version={version}"),
-            headers: HeaderMap::new(),
-            body: Bytes::new(),
-        };
+        let request = ForwardRequest::get(format!("{KEYS_PATH}?version={version}"));
         let list: InboxKeyList = read_response(self.upstream.forward(request).await?).await?;
         if list.version == version {
             return Ok(());
@@ -234,12 +227,8 @@ async fn read_response<T: DeserializeOwned>(response: ForwardResponse) -> ApiRes
         let message = format!("cannot read a server's response with the status {status}: {error}");
         ApiError::unavailable(ErrorCode::NoServer, message)
     };
-    let body = Limited::new(Body::from_stream(response.body), RESPONSE_BYTES_MAX);
-    let body = body
-        .collect()
-        .await
-        .map_err(|it| unreadable(&it))?
-        .to_bytes();
+    let body = response.read(RESPONSE_BYTES_MAX).await;
+    let body = body.map_err(|it| unreadable(&it))?;
     if status == StatusCode::OK {
         return serde_json::from_slice(&body).map_err(|it| unreadable(&it));
     }

@@ -18,10 +18,10 @@ use tidings_inboxes::{
 use tidings_mapping::{MappedEvent, SOURCE};
 use tidings_rare_warning::warn_rarely;
 use tidings_timeline::{CommandGroup, Outcome, Rejection, Stamper};
-use ulid::Ulid;
 
 use crate::access::denial_check::DenialCheck;
 use crate::app::permits::BlockingWork;
+use crate::app::stamper::stamper;
 use crate::backend::timeline::{CommandResult, ProposeFailure, Timeline};
 use crate::error::{ApiError, ApiResult, excerpt};
 use crate::protocol::clock;
@@ -254,10 +254,9 @@ impl Store {
                 (Some(inbox), Ok(delivery)) => {
                     // Also a small one, so that no body can stop a spool with a panic.
                     let mapped = self.map_on_another_thread(&inbox, &delivery).await;
-                    let list = if inbox.has_state {
-                        &mut with_state
-                    } else {
-                        &mut others
+                    let list = match inbox.has_state {
+                        true => &mut with_state,
+                        false => &mut others,
                     };
                     list.push((at, inbox, delivery, mapped));
                 }
@@ -348,9 +347,7 @@ impl Store {
     }
 
     fn stamper(&self) -> Stamper {
-        let mut stamper = Stamper::new(self.node_name.as_str(), SOURCE, Ulid::generate().random());
-        stamper.set_time(clock::now());
-        stamper
+        stamper(&self.node_name, SOURCE)
     }
 }
 

@@ -42,8 +42,13 @@ pub(crate) async fn read_json<T: DeserializeOwned>(
     request: Request,
     invalid: ErrorCode,
 ) -> ApiResult<T> {
-    let body = read_body(app, request.into_body(), app.config.publish.body_bytes).await?;
+    let body = read_body(app, request.into_body()).await?;
     serde_json::from_slice(&body).map_err(|error| ApiError::new(invalid, error.to_string()))
+}
+
+/// Reads a whole body, within the limit of a transaction. Fails as [`read_limited`] does.
+pub(crate) async fn read_body(app: &App, body: Body) -> ApiResult<RequestBody> {
+    read_limited(app, body, app.config.publish.body_bytes).await
 }
 
 /// Reads a whole body of at most `limit` bytes.
@@ -51,7 +56,7 @@ pub(crate) async fn read_json<T: DeserializeOwned>(
 /// # Errors
 /// 413 beyond `limit`, 408 if nothing arrives for `body_pause` or the body is incomplete after
 /// `body_timeout`, 503 if all requests together buffer too much, 400 if the client disconnects.
-pub(crate) async fn read_body(app: &App, body: Body, limit: usize) -> ApiResult<RequestBody> {
+pub(crate) async fn read_limited(app: &App, body: Body, limit: usize) -> ApiResult<RequestBody> {
     let mut buffered = BufferedBytes::new(&app.metrics);
     let count = |received| count_buffered(app, &mut buffered, received);
     let bytes = read_counted(app, body, limit, count).await?;
@@ -77,7 +82,7 @@ pub(crate) fn count_buffered(
     Ok(())
 }
 
-/// Like [`read_body`], but the caller limits the memory: `count` gets the size of the body so far.
+/// Like [`read_limited`], but the caller limits the memory: `count` gets the size of the body so far.
 pub(crate) async fn read_counted(
     app: &App,
     mut body: Body,

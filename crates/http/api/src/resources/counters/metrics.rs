@@ -1,45 +1,24 @@
 //! The metrics of events and counters. A token gets those whose events it may read.
 
-use std::sync::Arc;
-
 use tidings_counters::{CounterReport, GroupReport, Report, label_names};
 use tidings_event::{Severity, Timestamp};
 use tidings_prometheus::{Exposition, label};
 
 use super::access::is_readable;
-use super::source::report;
 use crate::access::caller::Caller;
-use crate::app::App;
-use crate::backend::timeline::Timeline;
-use crate::error::{ApiError, ApiResult};
 
-/// Appends the metrics of events and counters. Thousands of series take long enough to delay other requests, so another
-/// thread formats them.
-///
-/// # Errors
-/// The other thread has panicked.
-pub(crate) async fn render_metrics(
-    app: &App,
-    timeline: &Arc<dyn Timeline>,
-    caller: Caller,
-    mut text: Exposition,
-) -> ApiResult<Exposition> {
-    let report = report(app, timeline).await;
-    let render = tokio::task::spawn_blocking(move || {
-        append_events(&report, &caller, &mut text);
-        let counters = report.counters.iter();
-        let (readable, hidden): (Vec<_>, Vec<_>) =
-            counters.partition(|it| is_readable(&caller, it));
-        text.gauge(
-            "tidings_counters_hidden",
-            "Counters that are left out, because this token may not read their events.",
-            hidden.len() as u64,
-        );
-        append_counters(&readable, report.is_current, &mut text);
-        append_groups(&readable, report.is_current, &mut text);
-        text
-    });
-    (render.await).map_err(|_| ApiError::internal("cannot describe the counters"))
+/// Appends the metrics of events and counters.
+pub(crate) fn append_metrics(report: &Report, caller: &Caller, text: &mut Exposition) {
+    append_events(report, caller, text);
+    let counters = report.counters.iter();
+    let (readable, hidden): (Vec<_>, Vec<_>) = counters.partition(|it| is_readable(caller, it));
+    text.gauge(
+        "tidings_counters_hidden",
+        "Counters that are left out, because this token may not read their events.",
+        hidden.len() as u64,
+    );
+    append_counters(&readable, report.is_current, text);
+    append_groups(&readable, report.is_current, text);
 }
 
 fn append_events(report: &Report, caller: &Caller, text: &mut Exposition) {

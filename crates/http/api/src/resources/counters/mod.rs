@@ -5,6 +5,7 @@ mod metrics;
 mod routes;
 mod source;
 
-pub(crate) use metrics::render_metrics;
+pub(crate) use metrics::append_metrics;
 pub(crate) use routes::{delete, get, list, put};
 pub use source::CounterTask;
+pub(crate) use source::report;

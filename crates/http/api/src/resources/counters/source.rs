@@ -56,13 +56,13 @@ impl CounterTask {
 }
 
 /// The current numbers of this server.
-pub(super) async fn report(app: &App, timeline: &Arc<dyn Timeline>) -> Report {
+pub(crate) async fn report(app: &App, timeline: &Arc<dyn Timeline>) -> Report {
     let source: Arc<dyn CounterSource> = Arc::new(TimelineSource {
         timeline: Arc::clone(timeline),
         rules: app.current_rules(),
-        indexes: app.indexes.clone(),
+        indexes: app.shared.indexes.clone(),
     });
-    app.counters.report(&source).await
+    app.shared.counters.report(&source).await
 }
 
 impl CounterSource for TimelineSource {

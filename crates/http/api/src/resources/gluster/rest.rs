@@ -41,7 +41,7 @@ pub(crate) async fn peers(State(app): State<Arc<App>>) -> ApiResult {
 ///
 /// It needs no token, because a relay with a token of its own neither knows the servers' token nor should receive it.
 pub(crate) async fn health(State(app): State<Arc<App>>) -> ApiResult {
-    let mut sources = app.status_sources.iter();
+    let mut sources = app.shared.status_sources.iter();
     let source = sources.find(|source| source.name() == "Gluster");
     let section = source.map(|source| serde_json::from_value(source.status_section()));
     let gluster = section.transpose().map_err(|error| {
@@ -69,7 +69,7 @@ fn peer(member: PoolMember) -> Peer {
 /// GlusterFS servers may send a message to several agents, and their messages have no ID. So the event's ID is
 /// derived from the message, and repeated messages become one event.
 pub(crate) async fn listen(State(app): State<Arc<App>>, caller: Caller, body: Body) -> ApiResult {
-    let body = read_body(&app, body, app.config.publish.body_bytes).await?;
+    let body = read_body(&app, body).await?;
     if body.trim_ascii().is_empty() {
         // glusterfs: peer_eventsapi.py node_webhook_test
         caller.will_apply();

@@ -21,7 +21,7 @@ use crate::handling::freshness::{read_latest_state, read_state};
 use crate::handling::propose::{compare_and_set, propose};
 use crate::handling::request_body::read_json;
 use crate::protocol::query_parameters::QueryParameters;
-use crate::protocol::response::json_text_response;
+use crate::protocol::response::ordered_json_response;
 
 /// Name of the record that has the settings as JSON. Stored in the timeline, so it must not change.
 pub const GLUSTER_SETTINGS: &str = "gluster/settings";
@@ -48,7 +48,7 @@ pub(crate) async fn get(app: ServerApp, caller: Caller, query: QueryParameters) 
         return Err(ApiError::permission_denied());
     }
     let view = read_state(&app, &query).await?;
-    let mut response = respond(&read_settings(&view)?.1)?;
+    let mut response = ordered_json_response(&read_settings(&view)?.1);
     let grants = caller.grants();
     if !grants.permits(Permission::Publish, DEFAULT_NAMESPACE, MAIN_TOPIC, "") {
         let denied = HeaderValue::from_static("true");
@@ -71,7 +71,7 @@ pub(crate) async fn put(app: ServerApp, caller: Caller, request: Request) -> Api
             // Also if nothing changed: this may be a retry after the events of the first attempt were lost.
             publish_change(&app, &caller, &change, &after).await?;
             info!(?change, "changed the settings for GlusterFS events");
-            return respond(&after);
+            return Ok(ordered_json_response(&after));
         }
     }
     Err(ApiError::new(
@@ -99,15 +99,12 @@ async fn write(app: &App, version: u64, settings: &Settings) -> ApiResult<bool> 
         name: GLUSTER_SETTINGS,
         cas: Some(version),
     };
+    let json = serde_json::to_vec(settings).map_err(ApiError::internal)?;
     let mut group = CommandGroup::new();
-    group
-        .change_record(change, Some(&to_json(settings)?))
-        .map_err(|error| {
-            ApiError::new(
-                ErrorCode::GlusterSettingsInvalid,
-                format!("the settings have too many patterns: {error}"),
-            )
-        })?;
+    group.change_record(change, Some(&json)).map_err(|error| {
+        let message = format!("the settings have too many patterns: {error}");
+        ApiError::new(ErrorCode::GlusterSettingsInvalid, message)
+    })?;
     compare_and_set(app, group, "the GlusterFS settings").await
 }
 
@@ -154,14 +151,4 @@ async fn publish_change(
         Some(CommandResult::Applied(Outcome::Rejected(rejection))) => Err((*rejection).into()),
         _ => Ok(()),
     }
-}
-
-fn to_json(settings: &Settings) -> ApiResult<Vec<u8>> {
-    serde_json::to_vec(settings).map_err(ApiError::internal)
-}
-
-fn respond(settings: &Settings) -> ApiResult {
-    let mut body = to_json(settings)?;
-    body.push(b'\n');
-    Ok(json_text_response(body))
 }

@@ -28,16 +28,16 @@ pub(crate) async fn ask<T: Send + 'static>(
     question: impl FnOnce(&Past, &Limit) -> ApiResult<T> + Send + 'static,
 ) -> ApiResult<T> {
     check_has_history(app)?;
-    let slot = app.question_slots.acquire(time_max).await?;
+    let slot = app.shared.question_slots.acquire(time_max).await?;
     let limit = Limit::new(time_max).on_own_thread();
     let history = app.timeline.broker().history();
     let history = QuestionReader::new(
         history,
-        Arc::clone(&app.question_slots),
+        Arc::clone(&app.shared.question_slots),
         slot,
         limit.clone(),
     );
-    let past = Past::new(Arc::new(history)).with_indexes(app.indexes.clone());
+    let past = Past::new(Arc::new(history)).with_indexes(app.shared.indexes.clone());
     let _cancel = CancelOnDrop(limit.clone());
     let (send, answer) = oneshot::channel();
     // Not a thread of the runtime's pool, because a long question lowers the priority of its thread for good.

@@ -1,6 +1,5 @@
 //! Inboxes in `/v1/metrics`.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use tidings_inboxes::{StoredInbox, failed};
@@ -8,19 +7,9 @@ use tidings_prometheus::{Exposition, label};
 
 use crate::app::inboxes::Inboxes;
 use crate::app::inboxes::spool::Destination;
-use crate::error::{ApiError, ApiResult};
 
 /// Appends the metrics of each inbox, and those of the spool. Counting failed deliveries can take milliseconds.
-pub(crate) async fn render(inboxes: &Arc<Inboxes>, mut text: Exposition) -> ApiResult<Exposition> {
-    let inboxes = Arc::clone(inboxes);
-    let rendered = tokio::task::spawn_blocking(move || {
-        append(&inboxes, &mut text);
-        text
-    });
-    (rendered.await).map_err(|_| ApiError::internal("cannot describe the inboxes"))
-}
-
-fn append(inboxes: &Inboxes, text: &mut Exposition) {
+pub(crate) fn append(inboxes: &Inboxes, text: &mut Exposition) {
     let (mut results, mut wrong, mut stored) = (Vec::new(), Vec::new(), Vec::new());
     let view = match &inboxes.destination {
         Destination::Store(store) => Some(store.timeline.state()),

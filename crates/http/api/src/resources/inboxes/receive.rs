@@ -28,7 +28,7 @@ use crate::handling::request_body::{
 use crate::metrics::BufferedBytes;
 use crate::protocol::clock;
 use crate::protocol::peer_address::PeerAddress;
-use crate::protocol::response::json_text_response;
+use crate::protocol::response::ordered_json_response;
 
 /// The route of deliveries, and its part before the name.
 pub(crate) const DELIVERY_PATH: &str = "/v1/inbox/{name}";
@@ -86,9 +86,7 @@ fn unique_now() -> Timestamp {
 }
 
 fn accepted_response(accepted: &DeliveryAccepted) -> Response {
-    let mut json = serde_json::to_vec(accepted).expect("the response is plain data");
-    json.push(b'\n');
-    let mut response = json_text_response(json);
+    let mut response = ordered_json_response(accepted);
     if accepted.result == DeliveryResult::Spooled {
         *response.status_mut() = StatusCode::ACCEPTED;
     }
@@ -237,7 +235,7 @@ impl Reception<'_> {
         // The first request of some clients only asks for the challenge.
         let is_challenged = wants_basic && refusal == Some(Refusal::Missing);
         if let Some(peer) = peer.filter(|_| is_guess && !is_challenged) {
-            sleep(app.wrong_tokens.record(peer)).await;
+            sleep(app.shared.wrong_tokens.record(peer)).await;
         }
         // Senders know 503 as the status after which they try again.
         if error.status == StatusCode::INSUFFICIENT_STORAGE {

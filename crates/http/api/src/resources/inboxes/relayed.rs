@@ -19,7 +19,7 @@ use crate::access::caller::Caller;
 use crate::app::inboxes::spool::relayed_result;
 use crate::app::{App, ServerApp};
 use crate::error::{ApiError, ApiResult};
-use crate::handling::request_body::read_body;
+use crate::handling::request_body::read_limited;
 use crate::protocol::clock;
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::{json_response, set_no_store};
@@ -95,7 +95,7 @@ pub(super) async fn read_encoded<T: DeserializeOwned + Send + 'static>(
     app: &App,
     request: Request,
 ) -> ApiResult<T> {
-    let body = read_body(app, request.into_body(), ENCODED_BYTES_MAX).await?;
+    let body = read_limited(app, request.into_body(), ENCODED_BYTES_MAX).await?;
     let parsing = (app.inboxes).run_by_size(body.len(), move || serde_json::from_slice(&body));
     (parsing.await?).map_err(|error| ApiError::new(ErrorCode::InboxInvalid, error.to_string()))
 }

@@ -7,13 +7,14 @@ use memchr::memmem;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
-use tidings_access::{Grants, Permission};
+use tidings_access::Grants;
 use tidings_api_types::ErrorCode;
 use tidings_api_types::nomad::{Endpoint, Form, Selector};
 use tidings_event::FrameView;
-use tidings_timeline::{Entry, EntryName, StateView};
+use tidings_timeline::{Entry, StateView};
 
 use crate::error::{ApiError, ApiResult};
+use crate::resources::state::entries::{first_name, may_read};
 
 /// Limit of a list, about 10,000 allocations. Most programs read no further pages, so a longer list is an error.
 const LIST_BYTES_MAX: usize = 48 << 20;
@@ -84,11 +85,8 @@ impl Selection {
     /// The entries that the caller may see and whose names fit.
     fn entries<'a>(&self, view: &'a StateView) -> Vec<&'a Arc<Entry>> {
         let namespace = self.namespace.as_deref();
-        let entries = view.list_from(EntryName {
-            topic: self.endpoint.topic.into(),
-            namespace: namespace.unwrap_or_default().into(),
-            key: "".into(),
-        });
+        let first = first_name(self.endpoint.topic, namespace.unwrap_or_default());
+        let entries = view.list_from(first);
         let entries =
             entries.take_while(|it| namespace.is_none_or(|name| *it.name.namespace == *name));
         let selected = entries.filter(|entry| {
@@ -98,8 +96,7 @@ impl Selection {
                 Selector::Prefix => name.key.starts_with(&self.id),
                 Selector::Id => *name.key == *self.id,
             };
-            is_selected
-                && (self.grants).permits(Permission::Read, &name.namespace, &name.topic, &name.key)
+            is_selected && may_read(&self.grants, name)
         });
         selected.collect()
     }
@@ -163,14 +160,11 @@ fn job_stub(job: &str) -> Option<String> {
     // Objects in the job, booleans in the list.
     for name in ["ParameterizedJob", "Periodic"] {
         let is_set = job.get(name).is_some_and(|value| value.get() != "null");
-        stub.insert(
-            name,
-            if is_set {
-                RawValue::TRUE
-            } else {
-                RawValue::FALSE
-            },
-        );
+        let flag = match is_set {
+            true => RawValue::TRUE,
+            false => RawValue::FALSE,
+        };
+        stub.insert(name, flag);
     }
     serde_json::to_string(&stub).ok()
 }

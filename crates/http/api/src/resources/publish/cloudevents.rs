@@ -22,13 +22,13 @@ const REQUIRED: [&str; 4] = ["ce-id", "ce-source", "ce-specversion", "ce-type"];
 
 /// `application/cloudevents+json`: one CloudEvent in structured mode.
 pub(crate) async fn publish(app: &App, caller: &Caller, body: Body) -> ApiResult<Published> {
-    let body = read_body(app, body, app.config.publish.body_bytes).await?;
+    let body = read_body(app, body).await?;
     publish_one(app, caller, &body).await
 }
 
 /// `application/cloudevents-batch+json`: a list of CloudEvents, published as one transaction.
 pub(crate) async fn publish_batch(app: &App, caller: &Caller, body: Body) -> ApiResult<Published> {
-    let body = read_body(app, body, app.config.publish.body_bytes).await?;
+    let body = read_body(app, body).await?;
     publish_transaction(app, caller, None, || {
         from_cloudevent_batch(&body, &app.config.limits)
     })
@@ -50,7 +50,7 @@ pub(crate) async fn publish_binary(
     headers: &HeaderMap,
     body: Body,
 ) -> ApiResult<Published> {
-    let body = read_body(app, body, app.config.publish.body_bytes).await?;
+    let body = read_body(app, body).await?;
     publish_one(app, caller, &structured(headers, &body)?).await
 }
 

@@ -18,7 +18,7 @@ pub(crate) async fn publish(
     sequence: Option<SequenceNumber>,
     body: Body,
 ) -> ApiResult<Published> {
-    let body = read_body(app, body, app.config.publish.body_bytes).await?;
+    let body = read_body(app, body).await?;
     let mut stamper = app.stamper_for(caller);
     if sequence.is_some() {
         use_relayed_publisher(&mut stamper, &body, caller);

@@ -42,8 +42,7 @@ pub(crate) async fn put(
     query: QueryParameters,
     request: Request,
 ) -> ApiResult {
-    let config = &app.config.publish;
-    let body = read_body(&app, request.into_body(), config.body_bytes).await?;
+    let body = read_body(&app, request.into_body()).await?;
     let payload: &RawValue = serde_json::from_slice(&body).map_err(|error| {
         ApiError::from(EventError::Malformed {
             what: "body",
@@ -162,14 +161,7 @@ pub(super) async fn get(
     let namespace = given.unwrap_or(DEFAULT_NAMESPACE);
     caller.check_read([topic.as_str()], Some(namespace))?;
     let grants = caller.grants();
-    let is_visible = |entry: &&Arc<Entry>| {
-        let EntryName {
-            namespace,
-            topic,
-            key,
-        } = &entry.name;
-        grants.permits(Permission::Read, namespace, topic, key)
-    };
+    let is_visible = |entry: &&Arc<Entry>| may_read(grants, &entry.name);
     // Some entries, such as nodes, belong to no namespace. Clients find them without knowing that.
     let find = |view: &StateView| {
         let named = view.entry(&topic, namespace, &key);
@@ -192,11 +184,8 @@ pub(super) async fn get(
     };
     let mut response = match find(&view) {
         Some(entry) => {
-            let mut body = BytesMut::new();
-            let rules = with_summary.then(|| app.rules());
-            push_entry(&mut body, &entry, &entry.line(), rules.as_ref())?;
-            body.extend_from_slice(b"\n");
-            with_index_headers(&app, json_text_response(body), &view, entry.modify_index)
+            let response = entry_response(&entry, with_summary.then(|| app.rules()).as_ref())?;
+            with_index_headers(&app, response, &view, entry.modify_index)
         }
         None => {
             let error = ApiError::new(
@@ -227,11 +216,7 @@ pub(super) async fn list(
     let freshness = Freshness::parse(&query)?;
     let entries_max = parse_per_page(&app, &query)?;
     let from = match query.get("next_token") {
-        None => EntryName {
-            topic: topic.as_str().into(),
-            namespace: "".into(),
-            key: "".into(),
-        },
+        None => first_name(&topic, ""),
         Some(token) => parse_token(&topic, token)?,
     };
     let namespace = query.get("namespace").unwrap_or(DEFAULT_NAMESPACE);
@@ -244,11 +229,7 @@ pub(super) async fn list(
         grants: Arc::clone(caller.grants()),
         from,
         names,
-        filter: parse_content_filter(&app, &query).await?,
-        with_summaries: wants_summaries(&query)?,
-        entries_max,
-        bytes_max: app.config.state.page_bytes_max,
-        scan_max: app.config.state.scan_entries_max.max(1),
+        format: PageFormat::parse(&app, &query, entries_max).await?,
     };
     freshness.wait(&app).await?;
     let view = if caller.grants().is_unlimited() {
@@ -259,20 +240,13 @@ pub(super) async fn list(
         blocking.wait_for_visible(&app, filter, is_selected).await
     };
     // Filtering many entries takes long enough to delay other requests.
-    let (body, next) = {
-        let view = Arc::clone(&view);
-        app.permits
-            .state_reads
-            .run(move || page.read(&view))
-            .await
-            .map_err(|_| ApiError::internal("cannot list the entries"))??
-    };
-    let mut response = with_index_headers(
-        &app,
-        json_text_response(app.permits.list_body(body)?),
-        &view,
-        topic_index(&view, &topic, caller.grants()),
-    );
+    let listed = Arc::clone(&view);
+    let read = app.permits.state_reads.run(move || page.read(&listed));
+    let (body, next) =
+        (read.await).map_err(|_| ApiError::internal("cannot list the entries"))??;
+    let response = json_text_response(app.permits.list_body(body)?);
+    let index = topic_index(&view, &topic, caller.grants());
+    let mut response = with_index_headers(&app, response, &view, index);
     let headers = response.headers_mut();
     set_no_store(headers);
     if let Some(next) = next.and_then(|next| HeaderValue::from_str(&next_token(&next)).ok()) {
@@ -292,16 +266,18 @@ pub(crate) fn entry_namespace(query: &QueryParameters) -> ApiResult<Option<&str>
     }
 }
 
-/// Selects entries by the content of the event that changed them last.
-pub(crate) async fn parse_content_filter(app: &App, query: &QueryParameters) -> ApiResult<Filter> {
-    let filter = Filter::new(
-        TopicSet::everything(),
-        NamespaceSet::All,
-        compile_filter(query).await?,
-    );
-    Ok(filter
-        .at_least(parse_severity(query)?)
-        .with_rules(app.rules()))
+/// The smallest name in a namespace of a topic.
+pub(crate) fn first_name(topic: &str, namespace: &str) -> EntryName {
+    EntryName {
+        topic: topic.into(),
+        namespace: namespace.into(),
+        key: "".into(),
+    }
+}
+
+/// Whether these permissions let a caller see the entry.
+pub(crate) fn may_read(grants: &Grants, name: &EntryName) -> bool {
+    grants.permits(Permission::Read, &name.namespace, &name.topic, &name.key)
 }
 
 /// The number of entries in a full page.
@@ -331,33 +307,65 @@ struct Page {
     grants: Arc<Grants>,
     from: EntryName,
     names: NameFilter,
+    format: PageFormat,
+}
+
+/// What a page of entries contains, and its limits. The same for the current state and for an earlier one.
+pub(super) struct PageFormat {
     /// Selects entries by the event that changed them last.
-    filter: Filter,
+    pub(super) filter: Filter,
     with_summaries: bool,
-    entries_max: usize,
-    bytes_max: usize,
-    scan_max: usize,
+    pub(super) entries_max: usize,
+    pub(super) bytes_max: usize,
+    pub(super) scan_max: usize,
+}
+
+impl PageFormat {
+    pub(super) async fn parse(
+        app: &App,
+        query: &QueryParameters,
+        entries_max: usize,
+    ) -> ApiResult<PageFormat> {
+        let expression = compile_filter(query).await?;
+        let filter = Filter::new(TopicSet::everything(), NamespaceSet::All, expression);
+        let filter = filter.at_least(parse_severity(query)?);
+        Ok(PageFormat {
+            filter: filter.with_rules(app.rules()),
+            with_summaries: wants_summaries(query)?,
+            entries_max,
+            bytes_max: app.config.state.page_bytes_max,
+            scan_max: app.config.state.scan_entries_max.max(1),
+        })
+    }
+
+    /// Appends an entry to an open JSON array if it matches the filter. Returns whether it does.
+    pub(super) fn push(&self, array: &mut BytesMut, entry: &Entry) -> ApiResult<bool> {
+        let line = entry.line();
+        if self.filter.reads_content() && !matches(&self.filter, &line)? {
+            return Ok(false);
+        }
+        if *array != b"["[..] {
+            array.extend_from_slice(b",");
+        }
+        let rules = self.with_summaries.then(|| self.filter.rules());
+        push_entry(array, entry, &line, rules)?;
+        Ok(true)
+    }
 }
 
 impl Page {
     /// Returns the entries as a JSON array, and the first entry of the next page. Entries that the caller may not see
     /// have no effect on either.
     fn read(self, view: &StateView) -> ApiResult<(Bytes, Option<EntryName>)> {
-        let mut body = BytesMut::from(&b"["[..]);
+        let (mut body, format) = (BytesMut::from(&b"["[..]), &self.format);
         let (mut shown, mut scanned) = (0, 0);
         let mut entries = view.list_from(self.from.clone());
         while let Some(entry) = entries.next() {
-            let is_full = shown >= self.entries_max
-                || scanned >= self.scan_max
-                || body.len() >= self.bytes_max;
+            let is_scanned = scanned >= format.scan_max;
+            let is_full = shown >= format.entries_max || body.len() >= format.bytes_max;
             let name = self.names.check(&entry.name);
-            let EntryName {
-                namespace,
-                topic,
-                key,
-            } = &entry.name;
-            let is_visible = (self.grants).permits(Permission::Read, namespace, topic, key);
-            if is_visible && is_full && (name == NameCheck::Selected || scanned >= self.scan_max) {
+            let is_visible = may_read(&self.grants, &entry.name);
+            if is_visible && (is_scanned || (is_full && name == NameCheck::Selected)) {
                 body.extend_from_slice(b"]\n");
                 return Ok((body.freeze(), Some(entry.name.clone())));
             }
@@ -370,19 +378,9 @@ impl Page {
                 }
                 NameCheck::Done => break,
             }
-            if !is_visible {
-                continue;
+            if is_visible && format.push(&mut body, entry)? {
+                shown += 1;
             }
-            let line = entry.line();
-            if self.filter.reads_content() && !matches(&self.filter, &line)? {
-                continue;
-            }
-            if shown > 0 {
-                body.extend_from_slice(b",");
-            }
-            let rules = self.with_summaries.then(|| self.filter.rules());
-            push_entry(&mut body, entry, &line, rules)?;
-            shown += 1;
         }
         body.extend_from_slice(b"]\n");
         Ok((body.freeze(), None))
@@ -434,13 +432,21 @@ impl NameFilter {
     }
 }
 
-pub(crate) fn matches(filter: &Filter, line: &[u8]) -> ApiResult<bool> {
+/// The response with a single entry.
+pub(super) fn entry_response(entry: &Entry, rules: Option<&Rules>) -> ApiResult {
+    let mut body = BytesMut::new();
+    push_entry(&mut body, entry, &entry.line(), rules)?;
+    body.extend_from_slice(b"\n");
+    Ok(json_text_response(body))
+}
+
+fn matches(filter: &Filter, line: &[u8]) -> ApiResult<bool> {
     let frame = FrameView::parse(line).map_err(|_| malformed_entry())?;
     Ok(frame.events().iter().any(|event| filter.matches(event)))
 }
 
 /// Appends an entry as a JSON object; with `rules`, it has the summary of the event that changed it last.
-pub(crate) fn push_entry(
+fn push_entry(
     out: &mut BytesMut,
     entry: &Entry,
     line: &[u8],

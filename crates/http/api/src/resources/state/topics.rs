@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use tidings_access::{Grants, Permission};
+use tidings_access::Grants;
 use tidings_api_types::ErrorCode;
 use tidings_api_types::state::{StateTopic, StateTopics};
-use tidings_timeline::{EntryName, StateView};
+use tidings_timeline::StateView;
 
 use crate::access::caller::Caller;
 use crate::app::ServerApp;
@@ -13,6 +13,7 @@ use crate::error::{ApiError, ApiResult};
 use crate::handling::freshness::{read_state, with_index_headers};
 use crate::protocol::query_parameters::QueryParameters;
 use crate::protocol::response::{json_response, set_no_store};
+use crate::resources::state::entries::may_read;
 
 /// `GET /v1/state`.
 pub(crate) async fn list(app: ServerApp, caller: Caller, query: QueryParameters) -> ApiResult {
@@ -41,20 +42,16 @@ pub(crate) async fn list(app: ServerApp, caller: Caller, query: QueryParameters)
 fn topics(view: &StateView, grants: &Grants) -> Vec<StateTopic> {
     let mut topics: Vec<StateTopic> = Vec::new();
     for entry in view.entries() {
-        let EntryName {
-            namespace,
-            topic,
-            key,
-        } = &entry.name;
-        if !grants.permits(Permission::Read, namespace, topic, key) {
+        if !may_read(grants, &entry.name) {
             continue;
         }
+        let name = &*entry.name.topic;
         match topics.last_mut() {
-            Some(topic) if *topic.topic == *entry.name.topic => {
+            Some(topic) if topic.topic == name => {
                 topic.entries += 1;
                 topic.modify_index = topic.modify_index.max(entry.modify_index);
             }
-            _ => topics.push(StateTopic::new(topic.to_string(), entry.modify_index)),
+            _ => topics.push(StateTopic::new(name.to_owned(), entry.modify_index)),
         }
     }
     topics

@@ -59,7 +59,7 @@ pub(crate) fn error_response(request: &HeaderMap, error: ApiError) -> Response {
     match error.status {
         // Only strict clients get these errors. They need the fields, which Nomad's plain text has not.
         StatusCode::GONE | StatusCode::CONFLICT => error.into_response(),
-        _ => TextError::from(error).into_response(),
+        _ => TextError(error).into_response(),
     }
 }
 

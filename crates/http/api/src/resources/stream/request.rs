@@ -132,7 +132,7 @@ impl StreamRequest {
                 || query.get("search").is_some()
                 || !filter.values().is_empty())
         {
-            app.relay_catalog.refresh_for_stream(upstream).await;
+            app.shared.relay_catalog.refresh_for_stream(upstream).await;
         }
         Ok(StreamRequest {
             follow: FollowRequest {

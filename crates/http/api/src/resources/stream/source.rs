@@ -19,6 +19,9 @@ use crate::error::{ApiError, ApiResult};
 /// Size from which a chunk is sent alone: copying it into a larger one would cost more than another write.
 const JOIN_BYTES_MAX: usize = 16 << 10;
 
+/// Size at which a write stops joining small chunks.
+const CHUNK_BYTES: usize = 256 << 10;
+
 /// Why a stream ended.
 #[derive(Clone, Debug)]
 pub(crate) enum StreamEnd {
@@ -82,6 +85,7 @@ pub(crate) async fn open(
         return Err(ApiError::too_many_streams(limit));
     }
     let slot = app
+        .shared
         .limits_by_address
         .open_stream(client, &app.config.stream)?;
     let timeline = match &app.backend {
@@ -246,7 +250,7 @@ impl TimelineSource {
         cx: &mut Context<'_>,
     ) -> Poll<Result<FollowChunk, StreamEnd>> {
         if let Some(snapshot) = &mut self.snapshot {
-            match ready!(snapshot.poll_next(cx, self.app.config.stream.chunk_bytes)) {
+            match ready!(snapshot.poll_next(cx, CHUNK_BYTES)) {
                 Ok(Some(lines)) => {
                     self.app.metrics.stream_bytes.add(lines.len() as u64);
                     return Poll::Ready(Ok(FollowChunk::State(lines)));
@@ -289,7 +293,7 @@ impl TimelineSource {
                 buffer
             });
             buffer.extend_from_slice(&next.bytes);
-            if buffer.len() >= self.app.config.stream.chunk_bytes {
+            if buffer.len() >= CHUNK_BYTES {
                 break;
             }
         }

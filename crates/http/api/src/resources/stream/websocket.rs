@@ -36,6 +36,11 @@ use crate::resources::gluster::event::gluster_message;
 /// (RFC 6455 §7.4.2) and resembles the HTTP status 410.
 const CLOSE_GONE: u16 = 4410;
 
+/// Size of a message from a client. The server ignores these messages.
+const MESSAGE_BYTES_MAX: usize = 64 << 10;
+const READ_BUFFER_BYTES: usize = 4 << 10;
+const WRITE_BUFFER_BYTES: usize = 16 << 10;
+
 /// The only version of the protocol (RFC 6455 §4.1).
 const VERSION: HeaderValue = HeaderValue::from_static("13");
 
@@ -96,12 +101,11 @@ async fn open(
     let confirming_headers = request.confirming_headers();
     let source = source::open(&app, request.follow, client).await?;
     let timeline = app.backend.timeline_id();
-    let config = &app.config.stream;
     let upgrade = upgrade
-        .read_buffer_size(config.websocket_read_buffer)
-        .write_buffer_size(config.websocket_write_buffer)
-        .max_message_size(config.websocket_message_bytes)
-        .max_frame_size(config.websocket_message_bytes);
+        .read_buffer_size(READ_BUFFER_BYTES)
+        .write_buffer_size(WRITE_BUFFER_BYTES)
+        .max_message_size(MESSAGE_BYTES_MAX)
+        .max_frame_size(MESSAGE_BYTES_MAX);
     let open = GaugeGuard::new(&app.metrics, |metrics| &metrics.streams_websocket);
     let mut response = upgrade.on_upgrade(move |socket| async move {
         let mut stream = WebSocketStream {

@@ -18,26 +18,8 @@ use crate::protocol::clock;
 /// # Errors
 /// The other thread has panicked.
 pub(crate) async fn status_section(view: Arc<StateView>) -> ApiResult<WebhooksStatus> {
-    on_another_thread(move || describe(&view)).await
-}
-
-/// Appends the metrics of each webhook.
-///
-/// # Errors
-/// As [`status_section`].
-pub(crate) async fn render(view: Arc<StateView>, mut text: Exposition) -> ApiResult<Exposition> {
-    let render = move || {
-        append(&view, &mut text);
-        text
-    };
-    on_another_thread(render).await
-}
-
-async fn on_another_thread<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> ApiResult<T> {
-    let done = tokio::task::spawn_blocking(work).await;
-    done.map_err(|_| ApiError::internal("cannot describe the webhooks"))
+    let described = tokio::task::spawn_blocking(move || describe(&view)).await;
+    described.map_err(|_| ApiError::internal("cannot describe the webhooks"))
 }
 
 fn describe(view: &StateView) -> WebhooksStatus {
@@ -55,7 +37,8 @@ fn describe(view: &StateView) -> WebhooksStatus {
     }
 }
 
-fn append(view: &StateView, text: &mut Exposition) {
+/// Appends the metrics of each webhook.
+pub(crate) fn append(view: &StateView, text: &mut Exposition) {
     let (all, now) = (RegisteredWebhook::all(view), clock::now());
     type Number = fn(&RegisteredWebhook, &StateView, Timestamp) -> u64;
     let numbers: &[(&str, &str, Number)] = &[

@@ -378,7 +378,7 @@ pub(crate) async fn test(
         ErrorCode::EverywhereInvalid,
         "tests the webhook from all servers",
     )?;
-    let body = read_body(&app, request.into_body(), app.config.publish.body_bytes).await?;
+    let body = read_body(&app, request.into_body()).await?;
     let view = read_state(&app, &QueryParameters::default()).await?;
     let webhook = webhook_to_test(&view, &caller, name, &body)?;
     let this_server = app.config.node_name.clone();

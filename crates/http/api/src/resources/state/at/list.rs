@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use http::{HeaderMap, HeaderValue};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use tidings_api_types::ErrorCode;
-use tidings_event::{DEFAULT_NAMESPACE, Filter, Index};
+use tidings_event::{DEFAULT_NAMESPACE, Index};
 use tidings_history::{EntrySelection, KeySelection, Limit, Moment, Past, PastEntries, PastEntry};
 use tidings_timeline::{EntryName, StateView};
 
@@ -14,10 +14,10 @@ use crate::access::caller::Caller;
 use crate::app::App;
 use crate::app::past_lists::PastLists;
 use crate::error::{ApiError, ApiResult, excerpt};
-use crate::handling::filter_parameters::wants_summaries;
 use crate::protocol::moment_parameters::{moment_error, unknown_version};
 use crate::protocol::query_parameters::QueryParameters;
 use crate::resources::state::entries;
+use crate::resources::state::entries::PageFormat;
 
 /// Memory for the names that one pass over the history follows: about 100,000 with a UUID as key. Further names need
 /// further passes.
@@ -32,11 +32,7 @@ pub(super) struct PageRequest {
     selection: EntrySelection,
     moment: Moment,
     first: EntryName,
-    filter: Filter,
-    with_summaries: bool,
-    entries_max: usize,
-    bytes_max: usize,
-    scan_max: usize,
+    format: PageFormat,
     /// Whether the page may leave out entries whose version is unknown.
     is_partial_allowed: bool,
 }
@@ -87,11 +83,7 @@ impl PageRequest {
             },
             moment,
             first,
-            filter: entries::parse_content_filter(app, query).await?,
-            with_summaries: wants_summaries(query)?,
-            entries_max: entries::parse_per_page(app, query)?,
-            bytes_max: app.config.state.page_bytes_max,
-            scan_max: app.config.state.scan_entries_max.max(1),
+            format: PageFormat::parse(app, query, entries::parse_per_page(app, query)?).await?,
         })
     }
 
@@ -128,21 +120,21 @@ impl PageRequest {
         view: &StateView,
         limit: &Limit,
     ) -> ApiResult<Page> {
-        let mut body = BytesMut::from(&b"["[..]);
+        let (mut body, format) = (BytesMut::from(&b"["[..]), &self.format);
         let (mut shown, mut scanned, mut unknown) = (0, 0, Vec::new());
         let mut first = self.first.clone();
         let next = 'page: loop {
-            let count = match self.filter.reads_content() {
+            let count = match format.filter.reads_content() {
                 true => FILTERED_ENTRIES,
-                false => self.entries_max - shown,
+                false => format.entries_max - shown,
             };
             let (read, next) = entries.read(&first, count, view, past.history())?;
             if read.is_empty() {
                 break next;
             }
             for PastEntry { name, version } in read {
-                let is_full = shown == self.entries_max || scanned == self.scan_max;
-                if is_full || (shown > 0 && body.len() >= self.bytes_max) {
+                let is_full = shown == format.entries_max || scanned == format.scan_max;
+                if is_full || (shown > 0 && body.len() >= format.bytes_max) {
                     break 'page Some(name);
                 }
                 scanned += 1;
@@ -154,26 +146,14 @@ impl PageRequest {
                     }
                     Err(reason) => {
                         let mut error = unknown_version(&name, reason, past);
-                        error
-                            .details
-                            .message
-                            .push_str("; partial=true lists the other entries");
+                        error.details.message += "; partial=true lists the other entries";
                         return Err(error);
                     }
                 };
-                let line = entry.line();
-                if self.filter.reads_content() && !entries::matches(&self.filter, &line)? {
-                    continue;
-                }
-                if shown > 0 {
-                    body.extend_from_slice(b",");
-                }
-                let rules = self.with_summaries.then(|| self.filter.rules());
-                entries::push_entry(&mut body, &entry, &line, rules)?;
-                shown += 1;
+                shown += usize::from(format.push(&mut body, &entry)?);
             }
             match next {
-                Some(next) if shown < self.entries_max && !limit.is_reached() => first = next,
+                Some(next) if shown < format.entries_max && !limit.is_reached() => first = next,
                 next => break next,
             }
         };

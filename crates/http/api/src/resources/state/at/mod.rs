@@ -6,13 +6,12 @@ use std::sync::Arc;
 
 use axum::extract::Path;
 use axum::response::{IntoResponse, Response};
-use bytes::BytesMut;
 use http::HeaderValue;
 use tidings_access::Permission;
 use tidings_api_types::ErrorCode;
 use tidings_event::{DEFAULT_NAMESPACE, Index};
 use tidings_history::{EntrySelection, KeySelection, Limit, Moment, MomentError, Past};
-use tidings_timeline::{Entry, EntryName, StateView};
+use tidings_timeline::{Entry, StateView};
 
 use crate::access::caller::Caller;
 use crate::app::ServerApp;
@@ -56,12 +55,7 @@ pub(crate) async fn get(
     };
     let (index, entry) = ask(&app, time_max, move |past, limit| search.run(past, limit)).await?;
     let response = match entry {
-        Some(entry) => {
-            let mut body = BytesMut::new();
-            entries::push_entry(&mut body, &entry, &entry.line(), rules.as_ref())?;
-            body.extend_from_slice(b"\n");
-            json_text_response(body)
-        }
+        Some(entry) => entries::entry_response(&entry, rules.as_ref())?,
         None => {
             let message = format!(
                 "there was no entry {:?} in topic {:?} and namespace {:?} at that moment",
@@ -145,11 +139,7 @@ impl EntrySearch {
             }
             index => index.map_err(|error| moment_error(error, past))?,
         };
-        let first = EntryName {
-            topic: selection.topic.as_str().into(),
-            namespace: "".into(),
-            key: "".into(),
-        };
+        let first = entries::first_name(&selection.topic, "");
         let entries = past.entries_at(view, selection, index, &first, usize::MAX, limit);
         let entries = entries.map_err(|error| moment_error(error, past))?;
         let (entries, _) = entries.read(&first, usize::MAX, view, past.history())?;
