@@ -21,7 +21,7 @@ use crate::error::{ApiError, ApiResult};
 use crate::handling::request_body::read_body;
 use crate::protocol::response::{json_response, json_text_response};
 use crate::resources::gluster::event::gluster_event;
-use crate::resources::publish::publish_transaction;
+use crate::resources::publish::CommandBuilder;
 use crate::resources::user_events::require_pool;
 
 /// `Source` of all GlusterFS events, whichever agent received them.
@@ -84,7 +84,8 @@ pub(crate) async fn listen(State(app): State<Arc<App>>, caller: Caller, body: Bo
     new.source = Some(SOURCE.into());
     // Reports of the same incident from several servers become one event, which lists these nodes.
     new.node = (!node_id.is_empty()).then(|| node_id.into());
-    let published = publish_transaction(&app, &caller, None, || Ok(vec![new])).await?;
+    let builder = CommandBuilder::new(&app, caller, None);
+    let published = builder.publish(&app, Ok(vec![new])).await?;
     // Always 200, also for a spooled event: glustereventsd treats other statuses as a failure.
     let mut line = BytesMut::new();
     published.push_line(&mut line);

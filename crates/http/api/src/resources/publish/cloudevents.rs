@@ -1,39 +1,18 @@
-use axum::body::Body;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::{HeaderMap, HeaderValue, header};
 use percent_encoding::percent_decode_str;
 use serde_json::value::RawValue;
 use tidings_api_types::ErrorCode;
-use tidings_event::{from_cloudevent, from_cloudevent_batch, push_json_string};
+use tidings_event::push_json_string;
 
-use super::json::publish_transaction;
-use super::published::Published;
-use crate::access::caller::Caller;
-use crate::app::App;
 use crate::error::{ApiError, ApiResult};
-use crate::handling::request_body::read_body;
 use crate::protocol::media_type::media_type;
 
 /// Prefix of the headers with attributes.
 const PREFIX: &str = "ce-";
 /// Headers of the required attributes.
 const REQUIRED: [&str; 4] = ["ce-id", "ce-source", "ce-specversion", "ce-type"];
-
-/// `application/cloudevents+json`: one CloudEvent in structured mode.
-pub(crate) async fn publish(app: &App, caller: &Caller, body: Body) -> ApiResult<Published> {
-    let body = read_body(app, body).await?;
-    publish_one(app, caller, &body).await
-}
-
-/// `application/cloudevents-batch+json`: a list of CloudEvents, published as one transaction.
-pub(crate) async fn publish_batch(app: &App, caller: &Caller, body: Body) -> ApiResult<Published> {
-    let body = read_body(app, body).await?;
-    publish_transaction(app, caller, None, || {
-        from_cloudevent_batch(&body, &app.config.limits)
-    })
-    .await
-}
 
 /// Whether a request has a CloudEvent in binary mode: with its attributes in headers, and its data as the body. One of the
 /// required attributes is enough, so that the error can name a missing one.
@@ -43,26 +22,8 @@ pub(crate) fn is_binary_mode(headers: &HeaderMap) -> bool {
         && REQUIRED.iter().any(|name| headers.contains_key(*name))
 }
 
-/// One CloudEvent in binary mode.
-pub(crate) async fn publish_binary(
-    app: &App,
-    caller: &Caller,
-    headers: &HeaderMap,
-    body: Body,
-) -> ApiResult<Published> {
-    let body = read_body(app, body).await?;
-    publish_one(app, caller, &structured(headers, &body)?).await
-}
-
-async fn publish_one(app: &App, caller: &Caller, json: &[u8]) -> ApiResult<Published> {
-    publish_transaction(app, caller, None, || {
-        from_cloudevent(json).map(|event| vec![event])
-    })
-    .await
-}
-
 /// Converts a CloudEvent from binary mode to structured mode.
-fn structured(headers: &HeaderMap, body: &[u8]) -> ApiResult<Vec<u8>> {
+pub(super) fn structured(headers: &HeaderMap, body: &[u8]) -> ApiResult<Vec<u8>> {
     let mut json = Vec::with_capacity(body.len() + 512);
     let mut push = |name: &str, value: &str| {
         json.push(if json.is_empty() { b'{' } else { b',' });

@@ -1,7 +1,6 @@
 //! `POST /v1/events`: publishes a transaction as JSON, a stream of them as lines, or CloudEvents.
 
 mod cloudevents;
-mod json;
 mod ndjson;
 mod published;
 mod publisher;
@@ -14,16 +13,18 @@ use axum::response::IntoResponse;
 use http::Method;
 use tidings_access::{Level, Right};
 use tidings_api_types::ErrorCode;
+use tidings_event::{from_cloudevent, from_cloudevent_batch};
 
 use crate::access::caller::Caller;
 use crate::app::App;
 use crate::backend::Backend;
 use crate::error::{ApiError, ApiResult, excerpt};
 use crate::handling::forward::forward_numbered;
+use crate::handling::request_body::read_body;
 use crate::protocol::media_type::media_type;
 use crate::protocol::sequence_header::parse_sequence_header;
 
-pub(crate) use json::publish_transaction;
+pub(crate) use transaction::CommandBuilder;
 
 /// The supported media types, for error messages.
 const SUPPORTED_TYPES: &str = "application/json, application/x-ndjson, application/cloudevents+json, application/cloudevents-batch+json, or the headers of a CloudEvent in binary mode (ce-id, ce-source, ce-specversion, ce-type)";
@@ -34,6 +35,19 @@ const LINE_TYPES: [&str; 3] = [
     "application/ndjson",
     "application/jsonl",
 ];
+
+/// The format of a body with a single transaction.
+#[derive(Clone, Copy)]
+enum Format {
+    /// `{"Events":[…]}`, or a single event.
+    Json,
+    /// One CloudEvent in structured mode.
+    CloudEvent,
+    /// The data of one CloudEvent, whose attributes are in headers.
+    BinaryCloudEvent,
+    /// A list of CloudEvents.
+    CloudEventBatch,
+}
 
 /// Whether the request publishes a stream of transactions.
 pub(crate) fn is_line_stream(request: &Request) -> bool {
@@ -63,11 +77,11 @@ pub(crate) async fn publish(
     {
         return forward_numbered(upstream, &parts, body).await;
     }
-    let published = match media_type(&parts.headers).as_deref() {
+    let format = match media_type(&parts.headers).as_deref() {
         _ if sequence.is_none() && cloudevents::is_binary_mode(&parts.headers) => {
-            cloudevents::publish_binary(&app, &caller, &parts.headers, body).await?
+            Format::BinaryCloudEvent
         }
-        Some("application/json") => json::publish(&app, &caller, sequence, body).await?,
+        Some("application/json") => Format::Json,
         Some(kind) if LINE_TYPES.contains(&kind) => {
             return Ok(ndjson::publish(app, caller, &parts.headers, sequence, body).await);
         }
@@ -77,13 +91,23 @@ pub(crate) async fn publish(
                 "X-Tidings-Sender requires a body of type application/json or application/x-ndjson",
             ));
         }
-        Some("application/cloudevents+json") => cloudevents::publish(&app, &caller, body).await?,
-        Some("application/cloudevents-batch+json") => {
-            cloudevents::publish_batch(&app, &caller, body).await?
-        }
+        Some("application/cloudevents+json") => Format::CloudEvent,
+        Some("application/cloudevents-batch+json") => Format::CloudEventBatch,
         other => return Err(unsupported_type(other)),
     };
-    Ok(published.into_response())
+    let (body, limits) = (read_body(&app, body).await?, &app.config.limits);
+    let mut builder = CommandBuilder::new(&app, caller, sequence);
+    let structured;
+    let events = match format {
+        Format::Json => builder.parse(&body, limits),
+        Format::CloudEvent => from_cloudevent(&body).map(|event| vec![event]),
+        Format::BinaryCloudEvent => {
+            structured = cloudevents::structured(&parts.headers, &body)?;
+            from_cloudevent(&structured).map(|event| vec![event])
+        }
+        Format::CloudEventBatch => from_cloudevent_batch(&body, limits),
+    };
+    Ok(builder.publish(&app, events).await?.into_response())
 }
 
 fn unsupported_type(found: Option<&str>) -> ApiError {

@@ -11,14 +11,10 @@ use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderValue, header};
 use http_body::{Body as HttpBody, Frame};
 use tidings_api_types::ErrorCode;
-use tidings_event::NewEvent;
-use tidings_event_types::PayloadValidators;
-use tidings_timeline::{CommandGroup, EncodedCommands, SequenceNumber, Stamper};
+use tidings_timeline::{CommandGroup, EncodedCommands, SequenceNumber};
 use tokio::time::{Instant, Sleep, sleep, sleep_until};
 
 use super::published::Published;
-use super::publisher::use_relayed_publisher;
-use super::transaction::push_transaction;
 use crate::access::caller::{Caller, Revocation};
 use crate::app::App;
 use crate::backend::timeline::{CommandResult, ProposeFailure, Submitted};
@@ -26,7 +22,7 @@ use crate::error::ApiError;
 use crate::handling::request_body::decode_error;
 use crate::metrics::BufferedBytes;
 use crate::protocol::clock;
-use crate::protocol::sequence_header::next_number;
+use crate::resources::publish::transaction::CommandBuilder;
 use crate::shutdown::ShutdownWatch;
 
 /// Size at which response lines are sent before further groups are awaited.
@@ -72,7 +68,8 @@ pub(crate) async fn publish(
 /// [`PublishConfig`](crate::config::PublishConfig) permit further groups. So memory use is bounded.
 struct LineResults {
     app: Arc<App>,
-    caller: Caller,
+    /// Its time and its validators are updated with each piece of the request body.
+    builder: CommandBuilder,
     revocation: Option<Box<Revocation>>,
     /// The request body; `None` once no more is read.
     incoming: Option<Body>,
@@ -84,11 +81,6 @@ struct LineResults {
     line_began: Option<Instant>,
     /// Time limit of an incomplete line. It may be set for an earlier line, and then fires too early.
     line_timer: Option<Pin<Box<Sleep>>>,
-    /// The sequence number of the next line, if the publisher numbers its transactions.
-    sequence: Option<SequenceNumber>,
-    stamper: Stamper,
-    /// Updated with each piece of the request body.
-    validators: Arc<PayloadValidators>,
     /// The next group to submit.
     group: CommandGroup,
     /// Size of the previous group, to allocate memory for the next one.
@@ -145,9 +137,7 @@ impl LineResults {
             buffered: BufferedBytes::new(&app.metrics),
             line_began: None,
             line_timer: None,
-            sequence,
-            stamper: app.stamper_for(&caller),
-            validators: app.payload_validators(),
+            builder: CommandBuilder::new(&app, caller, sequence),
             group: CommandGroup::new(),
             group_bytes: 0,
             replies: Vec::new(),
@@ -157,16 +147,13 @@ impl LineResults {
             out: BytesMut::new(),
             shutdown: app.shutdown.watch(),
             app,
-            caller,
         }
     }
 
     /// Completes when the first bytes or the end of the request body has arrived.
     fn poll_first(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         while self.incoming.is_some() && self.replies.is_empty() && self.partial.is_empty() {
-            if self.poll_incoming(cx).is_pending() {
-                return Poll::Pending;
-            }
+            ready!(self.poll_incoming(cx));
         }
         Poll::Ready(())
     }
@@ -215,13 +202,13 @@ impl LineResults {
         if !self.revocation.as_mut().is_some_and(|it| it.poll(cx)) {
             return Poll::Pending;
         }
-        match self.caller.successor() {
+        match self.builder.caller.successor() {
             // A relay would take an error for the rejection of a transaction that it has acknowledged. Its next
             // request gets the error, and the transaction stays in its spool.
-            _ if self.sequence.is_some() => self.stop_reading(),
+            _ if self.builder.sequence.is_some() => self.stop_reading(),
             Some(successor) => {
                 self.revocation = successor.revocation();
-                self.caller = successor;
+                self.builder.caller = successor;
             }
             None => self.reject_rest(ApiError::unavailable(
                 ErrorCode::AccessChanged,
@@ -279,9 +266,8 @@ impl LineResults {
 
     /// Splits received data into lines.
     fn receive(&mut self, data: &Bytes) {
-        let now = clock::now();
-        self.stamper.set_time(now);
-        self.validators = self.app.payload_validators();
+        self.builder.stamper.set_time(clock::now());
+        self.builder.validators = self.app.payload_validators();
         // Commands are longer than lines, because the stamper adds fields.
         self.group_bytes = self.group_bytes.max(data.len() + data.len() / 2);
         let mut rest: &[u8] = data;
@@ -318,26 +304,9 @@ impl LineResults {
         if self.group.is_empty() {
             self.group.reserve(self.group_bytes);
         }
-        if self.sequence.is_some() {
-            use_relayed_publisher(&mut self.stamper, line, &self.caller);
-        }
         let limits = &self.app.config.limits;
-        let events = NewEvent::parse_line(line, limits).map_err(ApiError::from);
-        let pushed = events.and_then(|events| {
-            let (group, stamper) = (&mut self.group, &mut self.stamper);
-            push_transaction(
-                group,
-                &events,
-                self.sequence,
-                &self.caller,
-                &self.validators,
-                stamper,
-                limits,
-            )
-        });
-        // A rejected line uses up its number too.
-        self.sequence = self.sequence.map(next_number);
-        match pushed {
+        let events = self.builder.parse(line, limits);
+        match self.builder.push(&mut self.group, events, limits) {
             Ok(is_reported) => {
                 self.replies.push(Reply::Result);
                 self.replies.extend(is_reported.then_some(Reply::Skip));
@@ -402,15 +371,12 @@ impl LineResults {
         };
         loop {
             if let Some(retry) = &mut submitting.retry {
-                if retry.as_mut().poll(cx).is_pending() {
-                    return Poll::Pending;
-                }
+                ready!(retry.as_mut().poll(cx));
                 submitting.retry = None;
                 submitting.future = self.app.backend.submit(submitting.group.clone());
             }
-            let submitted = match submitting.future.as_mut().poll(cx) {
-                Poll::Pending => return Poll::Pending,
-                Poll::Ready(Err(ProposeFailure::Overloaded { retry_after })) => {
+            let submitted = match ready!(submitting.future.as_mut().poll(cx)) {
+                Err(ProposeFailure::Overloaded { retry_after }) => {
                     let wait = self.app.config.publish.overload_wait;
                     if submitting.since.elapsed() + retry_after <= wait {
                         submitting.retry = Some(Box::pin(sleep(retry_after)));
@@ -420,8 +386,8 @@ impl LineResults {
                     self.app.metrics.publish_overloaded.increment();
                     failed(ProposeFailure::Overloaded { retry_after })
                 }
-                Poll::Ready(Err(failure)) => failed(failure),
-                Poll::Ready(Ok(submitted)) => submitted,
+                Err(failure) => failed(failure),
+                Ok(submitted) => submitted,
             };
             let bytes = submitting.group.bytes_len();
             self.submitted_bytes += bytes;
@@ -444,16 +410,11 @@ impl LineResults {
         };
         let results = match &mut first.submitted {
             None => Ok(Vec::new()),
-            Some(submitted) => match submitted.as_mut().poll(cx) {
-                Poll::Pending => return Poll::Pending,
-                Poll::Ready(results) => results,
-            },
+            Some(submitted) => ready!(submitted.as_mut().poll(cx)),
         };
         if first.submitted.is_some() && results.is_ok() {
-            self.app
-                .metrics
-                .publish_latency
-                .observe(first.since.elapsed());
+            let latency = first.since.elapsed();
+            self.app.metrics.publish_latency.observe(latency);
         }
         self.submitted_bytes -= first.bytes;
         let replies = std::mem::take(&mut first.replies);
@@ -485,9 +446,8 @@ impl LineResults {
             match answer {
                 Ok(published) => published.push_line(&mut self.out),
                 Err(error) => {
-                    self.out
-                        .extend_from_slice(error.to_json().to_string().as_bytes());
-                    self.out.extend_from_slice(b"\n");
+                    let line = format!("{}\n", error.to_json());
+                    self.out.extend_from_slice(line.as_bytes());
                 }
             }
         }

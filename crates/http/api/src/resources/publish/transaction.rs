@@ -5,47 +5,100 @@
 //! that describes the problem follows it.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use serde_json::json;
 use serde_json::value::to_raw_value;
-use tidings_event::{DEFAULT_NAMESPACE, Limits, NewEvent};
+use tidings_event::{DEFAULT_NAMESPACE, EventError, Limits, NewEvent};
 use tidings_event_types::{InvalidPayload, PayloadValidators};
 use tidings_timeline::{CommandGroup, SequenceNumber, Stamper};
 
 use crate::access::caller::Caller;
+use crate::app::App;
 use crate::error::{ApiError, ApiResult};
+use crate::handling::propose::propose;
+use crate::protocol::sequence_header::next_number;
+use crate::resources::publish::published::Published;
+use crate::resources::publish::publisher::use_relayed_publisher;
 
 /// Topic and type of the event that follows one with an invalid payload.
 const INVALID_PAYLOAD_EVENT: (&str, &str) = ("Catalog", "PayloadMisfit");
 
-/// Adds a transaction to a group. Returns whether a second command follows it, which reports an invalid payload
-/// and has its own result.
-///
-/// # Errors
-/// The transaction is invalid, or the caller may not publish it. The group is unchanged.
-pub(crate) fn push_transaction(
-    group: &mut CommandGroup,
-    events: &[NewEvent<'_>],
-    sequence: Option<SequenceNumber>,
-    caller: &Caller,
-    validators: &PayloadValidators,
-    stamper: &mut Stamper,
-    limits: &Limits,
-) -> ApiResult<bool> {
-    caller.check_publish(events)?;
-    let checked = validators.check(events);
-    let Some(sequence) = sequence else {
-        checked?;
-        group.publish(events, stamper, limits)?;
-        return Ok(false);
-    };
-    group.publish_numbered(sequence, events, stamper, limits)?;
-    let Err(invalid) = checked else {
-        return Ok(false);
-    };
-    // If the report cannot be added, the transaction is published without it.
-    let reported = push_invalid_payload_event(group, &invalid, sequence, stamper, limits);
-    Ok(reported.is_ok())
+/// The events of a transaction, or why they cannot be parsed.
+type ParsedEvents<'a> = Result<Vec<NewEvent<'a>>, EventError>;
+
+/// Converts the transactions of one request to commands.
+pub(crate) struct CommandBuilder {
+    pub(super) caller: Caller,
+    /// The sequence number of the next transaction, if the publisher numbers them.
+    pub(super) sequence: Option<SequenceNumber>,
+    pub(super) stamper: Stamper,
+    pub(super) validators: Arc<PayloadValidators>,
+}
+
+impl CommandBuilder {
+    pub(crate) fn new(app: &App, caller: Caller, sequence: Option<SequenceNumber>) -> Self {
+        CommandBuilder {
+            stamper: app.stamper_for(&caller),
+            validators: app.payload_validators(),
+            caller,
+            sequence,
+        }
+    }
+
+    /// Parses a transaction in the API's own format. A numbered one can name the publisher of its events.
+    pub(super) fn parse<'a>(&mut self, json: &'a [u8], limits: &Limits) -> ParsedEvents<'a> {
+        if self.sequence.is_some() {
+            use_relayed_publisher(&mut self.stamper, json, &self.caller);
+        }
+        NewEvent::parse_line(json, limits)
+    }
+
+    /// Adds a transaction to a group. Returns whether a second command follows it, which reports an invalid payload
+    /// and has its own result.
+    ///
+    /// # Errors
+    /// The transaction is invalid, or the caller may not publish it. The group is unchanged.
+    pub(super) fn push(
+        &mut self,
+        group: &mut CommandGroup,
+        events: ParsedEvents<'_>,
+        limits: &Limits,
+    ) -> ApiResult<bool> {
+        let (sequence, stamper) = (self.sequence, &mut self.stamper);
+        // A rejected transaction uses up its number too.
+        self.sequence = sequence.map(next_number);
+        let events = events?;
+        self.caller.check_publish(&events)?;
+        let checked = self.validators.check(&events);
+        let Some(sequence) = sequence else {
+            checked?;
+            group.publish(&events, stamper, limits)?;
+            return Ok(false);
+        };
+        group.publish_numbered(sequence, &events, stamper, limits)?;
+        let Err(invalid) = checked else {
+            return Ok(false);
+        };
+        // If the report cannot be added, the transaction is published without it.
+        let reported = push_invalid_payload_event(group, &invalid, sequence, stamper, limits);
+        Ok(reported.is_ok())
+    }
+
+    /// Publishes the only transaction of a request.
+    pub(crate) async fn publish(
+        mut self,
+        app: &App,
+        events: ParsedEvents<'_>,
+    ) -> ApiResult<Published> {
+        let mut group = CommandGroup::new();
+        let pushed = self.push(&mut group, events, &app.config.limits);
+        pushed.inspect_err(|_| app.metrics.publish_rejected.increment())?;
+        let result = propose(app, group).await?.into_iter().next();
+        let result = result
+            .ok_or_else(|| ApiError::internal("the timeline returned no result for a publish"))?;
+        Published::from_result(result, &app.metrics)
+    }
 }
 
 /// Adds an event that reports an invalid payload. Its ID is derived from the transaction's number, so that a

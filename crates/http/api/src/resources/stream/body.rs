@@ -27,7 +27,6 @@ pub(crate) struct StreamBody {
     encoding: Encoding,
     /// The rules for the field `Summary`, if the client requests it.
     summary_rules: Option<Arc<dyn CurrentRules>>,
-    with_progress: bool,
     /// Events do not reset it, as in Nomad.
     heartbeat_timer: Interval,
     /// Whether to send a heartbeat after the events that are already available.
@@ -67,19 +66,14 @@ impl StreamBody {
         heartbeat: Heartbeat,
         revocation: Option<Box<Revocation>>,
     ) -> StreamBody {
-        let open = match encoding {
-            Encoding::Lines | Encoding::CloudEvents | Encoding::Gluster { .. } => {
-                GaugeGuard::new(&app.metrics, |metrics| &metrics.streams_lines)
-            }
-            Encoding::Sse | Encoding::SseCloudEvents | Encoding::SseGluster => {
-                GaugeGuard::new(&app.metrics, |metrics| &metrics.streams_sse)
-            }
+        let open = match encoding.is_sse {
+            true => GaugeGuard::new(&app.metrics, |metrics| &metrics.streams_sse),
+            false => GaugeGuard::new(&app.metrics, |metrics| &metrics.streams_lines),
         };
         StreamBody {
             source,
             encoding,
             summary_rules: None,
-            with_progress: heartbeat.with_progress,
             heartbeat_timer: heartbeat.timer(),
             is_heartbeat_due: false,
             shutdown: app.shutdown.watch(),
@@ -92,7 +86,7 @@ impl StreamBody {
     /// Begins Server-Sent Events with an ID, so that a browser that loses the connection before the first event misses
     /// nothing. Heartbeats with progress have one anyway.
     pub(crate) fn begin_with_position(&mut self) {
-        if !self.with_progress {
+        if !self.encoding.with_progress {
             self.phase = Phase::BeginWithPosition;
         }
     }
@@ -111,11 +105,7 @@ impl StreamBody {
     }
 
     fn heartbeat(&self) -> Bytes {
-        if self.with_progress {
-            self.encoding.progress(self.source.considered())
-        } else {
-            self.encoding.heartbeat()
-        }
+        self.encoding.heartbeat(|| self.source.considered())
     }
 
     fn encode(&self, chunk: FollowChunk) -> Result<Bytes, StreamBroken> {
@@ -126,9 +116,11 @@ impl StreamBody {
         let encoding = self.encoding;
         let encoded = match chunk {
             FollowChunk::Marker(line) => Ok(encoding.encode_marker(line)),
-            FollowChunk::State(lines) => summarized(lines).and_then(|it| encoding.encode_state(it)),
+            FollowChunk::State(lines) => {
+                summarized(lines).and_then(|it| encoding.encode(it, false))
+            }
             FollowChunk::Frames(lines) => {
-                summarized(lines).and_then(|it| encoding.encode_frames(it))
+                summarized(lines).and_then(|it| encoding.encode(it, true))
             }
         };
         encoded.map_err(|source| {

@@ -38,15 +38,12 @@ pub(crate) async fn event_stream(State(app): State<Arc<App>>, request: Request) 
     let Some(caller) = parts.extensions.get::<Caller>() else {
         return error_response(&parts.headers, ApiError::permission_denied());
     };
-    let transport = if sse::is_accepted(&parts.headers) {
-        Transport::Sse
-    } else {
-        Transport::Lines
+    let transport = match sse::is_accepted(&parts.headers) {
+        true => Transport::Sse,
+        false => Transport::Lines,
     };
-    match open(&app, &parts, transport, caller).await {
-        Ok(response) => response,
-        Err(error) => error_response(&parts.headers, error),
-    }
+    let opened = open(&app, &parts, transport, caller).await;
+    opened.unwrap_or_else(|error| error_response(&parts.headers, error))
 }
 
 /// The error in the form that the client of `/v1/event/stream` expects.
@@ -71,7 +68,11 @@ async fn open(app: &Arc<App>, parts: &Parts, transport: Transport, caller: &Call
     let format = request.format.unwrap_or(Format::Frames);
     request.check_format(format)?;
     let confirming_headers = request.confirming_headers();
-    let encoding = Encoding::new(transport, format, heartbeat.with_progress);
+    let encoding = Encoding {
+        is_sse: transport == Transport::Sse,
+        format,
+        with_progress: heartbeat.with_progress,
+    };
     let client = LimitedCaller::new(&caller.identity().accessor, parts.extensions.get());
     // A snapshot has no position before its end, and the beginning is the same for the next connection.
     let has_position = !request.follow.or_snapshot

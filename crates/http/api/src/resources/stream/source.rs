@@ -91,14 +91,12 @@ pub(crate) async fn open(
     let timeline = match &app.backend {
         Backend::Server(timeline) => timeline,
         Backend::Relay(upstream) => {
-            return Ok(FrameSource::new(
-                app,
-                Origin::Relayed {
-                    app: Arc::clone(app),
-                    stream: upstream.follow(request).await?,
-                    _slot: slot,
-                },
-            ));
+            let origin = Origin::Relayed {
+                app: Arc::clone(app),
+                stream: upstream.follow(request).await?,
+                _slot: slot,
+            };
+            return Ok(FrameSource::new(app, origin));
         }
     };
     if let FollowStart::At(index) = request.from
@@ -144,20 +142,18 @@ pub(crate) async fn open(
             view.index.next()
         }
     };
-    Ok(FrameSource::new(
-        app,
-        Origin::Local(Box::new(TimelineSource {
-            subscription: broker.subscribe(request.filter, from),
-            app: Arc::clone(app),
-            timeline: Arc::clone(timeline),
-            strict: request.strict,
-            snapshot,
-            considered: Index::ZERO,
-            next_chunk: None,
-            ended: None,
-            _slot: slot,
-        })),
-    ))
+    let source = TimelineSource {
+        subscription: broker.subscribe(request.filter, from),
+        app: Arc::clone(app),
+        timeline: Arc::clone(timeline),
+        strict: request.strict,
+        snapshot,
+        considered: Index::ZERO,
+        next_chunk: None,
+        ended: None,
+        _slot: slot,
+    };
+    Ok(FrameSource::new(app, Origin::Local(Box::new(source))))
 }
 
 async fn take_snapshot(

@@ -1,3 +1,4 @@
+use std::convert::Infallible;
 use std::future::{pending, poll_fn};
 use std::sync::Arc;
 use std::task::Poll;
@@ -10,7 +11,7 @@ use bytes::Bytes;
 use futures_util::SinkExt;
 use http::{HeaderMap, HeaderValue, header};
 use tidings_api_types::ErrorCode;
-use tidings_event::{FrameError, FrameView, to_cloudevent};
+use tidings_event::{EventView, FrameError, FrameView, to_cloudevent};
 use tokio::task::yield_now;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::error::{Error as WebSocketError, ProtocolError};
@@ -59,10 +60,8 @@ pub(crate) async fn events_websocket(
     };
     let peer = peer.map(|Extension(peer)| peer);
     let client = LimitedCaller::new(&caller.identity().accessor, peer.as_ref());
-    match open(app, &query, &headers, upgrade, (caller, client)).await {
-        Ok(response) => response,
-        Err(error) => error.into_response(),
-    }
+    let opened = open(app, &query, &headers, upgrade, (caller, client));
+    opened.await.into_response()
 }
 
 fn upgrade_required(rejection: &WebSocketUpgradeRejection) -> Response {
@@ -117,7 +116,7 @@ async fn open(
             heartbeat: request.heartbeat,
             caller,
         };
-        let end = stream.run().await;
+        let Err(end) = stream.run().await;
         stream.close(end).await;
         drop(open);
     });
@@ -156,103 +155,74 @@ enum End {
 }
 
 impl WebSocketStream {
-    async fn run(&mut self) -> End {
+    /// Sends events until the WebSocket ends.
+    async fn run(&mut self) -> Result<Infallible, End> {
         let mut heartbeat = self.heartbeat.timer();
         let app = Arc::clone(&self.app);
         let caller = self.caller.clone();
-        if self.send_heartbeat().await.is_err() {
-            return End::Disconnected;
-        }
+        self.send_heartbeat().await?;
         loop {
             tokio::select! {
                 biased;
-                () = app.shutdown.begun() => return End::Shutdown,
-                () = caller.identity().revoked.begun() => return End::Revoked,
+                () = app.shutdown.begun() => return Err(End::Shutdown),
+                () = caller.identity().revoked.begun() => return Err(End::Revoked),
                 _ = heartbeat.tick() => {
                     // Available events go first, because the heartbeat reports the stream's progress.
                     let next = poll_fn(|cx| Poll::Ready(self.source.poll_next(cx))).await;
-                    if let Poll::Ready(next) = next
-                        && let Some(end) = self.send_next(next).await
-                    {
-                        return end;
+                    if let Poll::Ready(next) = next {
+                        self.send(next).await?;
                     }
-                    if self.send_heartbeat().await.is_err() {
-                        return End::Disconnected;
-                    }
+                    self.send_heartbeat().await?;
                 }
                 // The library answers pings while it reads. Other messages are ignored.
                 received = self.socket.recv() => match received {
-                    Some(Ok(Message::Close(_))) => return End::ClosedByClient,
+                    Some(Ok(Message::Close(_))) => return Err(End::ClosedByClient),
                     Some(Ok(_)) => {}
-                    Some(Err(error)) => return end_of_error(error),
-                    None => return End::Disconnected,
+                    Some(Err(error)) => return Err(end_of_error(error)),
+                    None => return Err(End::Disconnected),
                 },
-                next = poll_fn(|cx| self.source.poll_next(cx)) => {
-                    if let Some(end) = self.send_next(next).await {
-                        return end;
-                    }
-                }
+                next = poll_fn(|cx| self.source.poll_next(cx)) => self.send(next).await?,
             }
         }
     }
 
-    /// Sends the next events. Returns why the WebSocket ends, if it does.
-    async fn send_next(&mut self, next: Result<FollowChunk, StreamEnd>) -> Option<End> {
-        let chunk = match next {
-            Ok(chunk) => chunk,
-            Err(end) => return Some(End::Stream(end)),
+    async fn send_heartbeat(&mut self) -> Result<(), End> {
+        let message = match self.heartbeat.with_progress {
+            true => Message::text(progress_line(self.source.considered())),
+            false => Message::Ping(Bytes::new()),
         };
-        match self.send(chunk).await {
-            Ok(()) => None,
-            Err(SendError::Disconnected) => Some(End::Disconnected),
-            Err(SendError::Frame(source)) => {
-                error!(error = %source, "closing a stream: a frame is malformed");
-                Some(End::Stream(StreamEnd::Broken))
-            }
-        }
-    }
-
-    async fn send_heartbeat(&mut self) -> Result<(), axum::Error> {
-        let message = if self.heartbeat.with_progress {
-            Message::text(progress_line(self.source.considered()))
-        } else {
-            Message::Ping(Bytes::new())
-        };
-        self.socket.send(message).await
+        let sent = self.socket.send(message).await;
+        sent.map_err(|_| End::Disconnected)
     }
 
     /// Sends all messages of a chunk, and flushes once.
-    async fn send(&mut self, chunk: FollowChunk) -> Result<(), SendError> {
-        match chunk {
+    async fn send(&mut self, next: Result<FollowChunk, StreamEnd>) -> Result<(), End> {
+        let with_progress = self.heartbeat.with_progress;
+        match next.map_err(End::Stream)? {
             FollowChunk::Marker(line) => {
-                self.feed(line.slice(..line.len().saturating_sub(1)))
-                    .await?
+                let without_newline = line.slice(..line.len().saturating_sub(1));
+                self.feed(without_newline).await?;
             }
-            FollowChunk::Frames(lines) => {
-                self.feed_frames(lines, self.heartbeat.with_progress)
-                    .await?;
-            }
+            FollowChunk::Frames(lines) => self.feed_frames(lines, with_progress).await?,
             FollowChunk::State(lines) => self.feed_frames(lines, false).await?,
         }
-        self.socket
-            .flush()
-            .await
-            .map_err(|_| SendError::Disconnected)
+        self.socket.flush().await.map_err(|_| End::Disconnected)
     }
 
-    async fn feed_frames(&mut self, lines: Bytes, with_progress: bool) -> Result<(), SendError> {
-        let mut rest = lines;
+    async fn feed_frames(&mut self, mut rest: Bytes, with_progress: bool) -> Result<(), End> {
         while !rest.is_empty() {
             let length = split_lines(&rest).next().map_or(0, <[u8]>::len);
             let line = rest.split_to((length + 1).min(rest.len())).slice(..length);
-            match self.format {
-                Format::Frames if self.with_summaries => {
-                    let line = self.app.rules().with_summaries(&line);
-                    self.feed(line.map_err(SendError::Frame)?.into()).await?;
-                }
-                Format::Frames => self.feed(line).await?,
-                Format::Gluster => self.feed_gluster(&line, with_progress).await?,
-                Format::Events | Format::CloudEvents => self.feed_events(line).await?,
+            if self.format == Format::Frames && !self.with_summaries {
+                self.feed(line).await?;
+                continue;
+            }
+            let messages = self.messages(&line, with_progress).map_err(|source| {
+                error!(error = %source, "closing a stream: a frame is malformed");
+                End::Stream(StreamEnd::Broken)
+            })?;
+            for message in messages {
+                self.feed(message).await?;
             }
         }
         if self.format == Format::Gluster {
@@ -262,54 +232,31 @@ impl WebSocketStream {
         Ok(())
     }
 
-    /// Sends the GlusterFS messages of a frame, then its index, which these messages lack.
-    async fn feed_gluster(&mut self, line: &[u8], with_progress: bool) -> Result<(), SendError> {
-        let (index, messages) = {
-            let frame = FrameView::parse(line).map_err(SendError::Frame)?;
-            let messages: Vec<String> = frame.events().iter().filter_map(gluster_message).collect();
-            (frame.index(), messages)
+    /// Converts a frame that is not sent as it is stored.
+    fn messages(&self, line: &Bytes, with_progress: bool) -> Result<Vec<Bytes>, FrameError> {
+        if self.format == Format::Frames {
+            return Ok(vec![self.app.rules().with_summaries(line)?.into()]);
+        }
+        let frame = FrameView::parse(line)?;
+        let rules = self.with_summaries.then(|| self.app.rules());
+        let convert = |event: &EventView<'_>| match (self.format, &rules) {
+            (Format::Gluster, _) => gluster_message(event).map(Bytes::from),
+            (Format::CloudEvents, _) => Some(to_cloudevent(event).into()),
+            (_, Some(rules)) => Some(rules.event_with_summary(event).into()),
+            (_, None) => Some(line.slice_ref(event.raw().as_bytes())),
         };
-        let has_any = !messages.is_empty();
-        for message in messages {
-            self.feed(Bytes::from(message)).await?;
+        let mut messages: Vec<Bytes> = frame.events().iter().filter_map(convert).collect();
+        // GlusterFS messages lack the index, so it follows them.
+        if self.format == Format::Gluster && with_progress && !messages.is_empty() {
+            messages.push(progress_line(frame.index()).into());
         }
-        if has_any && with_progress {
-            self.feed(Bytes::from(progress_line(index))).await?;
-        }
-        Ok(())
+        Ok(messages)
     }
 
-    async fn feed_events(&mut self, line: Bytes) -> Result<(), SendError> {
-        let messages: Vec<Bytes> = {
-            let frame = FrameView::parse(&line).map_err(SendError::Frame)?;
-            let events = frame.events().iter();
-            if self.format == Format::CloudEvents {
-                events
-                    .map(|event| Bytes::from(to_cloudevent(event)))
-                    .collect()
-            } else if self.with_summaries {
-                let rules = self.app.rules();
-                events
-                    .map(|event| Bytes::from(rules.event_with_summary(event)))
-                    .collect()
-            } else {
-                events
-                    .map(|event| line.slice_ref(event.raw().as_bytes()))
-                    .collect()
-            }
-        };
-        for message in messages {
-            self.feed(message).await?;
-        }
-        Ok(())
-    }
-
-    async fn feed(&mut self, message: Bytes) -> Result<(), SendError> {
-        let text = Utf8Bytes::try_from(message).map_err(|_| SendError::Disconnected)?;
-        self.socket
-            .feed(Message::Text(text))
-            .await
-            .map_err(|_| SendError::Disconnected)
+    async fn feed(&mut self, message: Bytes) -> Result<(), End> {
+        let text = Utf8Bytes::try_from(message).map_err(|_| End::Disconnected)?;
+        let fed = self.socket.feed(Message::Text(text)).await;
+        fed.map_err(|_| End::Disconnected)
     }
 
     /// Completes the closing handshake. Without the client's part, the connection is dropped after some time.
@@ -392,9 +339,4 @@ fn end_of_error(error: axum::Error) -> End {
         code, "closing a WebSocket"
     );
     End::ClientError { code, reason }
-}
-
-enum SendError {
-    Disconnected,
-    Frame(FrameError),
 }
