@@ -176,18 +176,8 @@ impl Caller {
     /// 403 for the first event that it may not publish.
     pub(crate) fn check_publish(&self, events: &[NewEvent<'_>]) -> ApiResult<()> {
         let grants = self.grants();
-        for event in events {
-            check_topic(&event.topic)?;
-            if !grants.permits(
-                Permission::Publish,
-                &event.namespace,
-                &event.topic,
-                &event.key,
-            ) {
-                return Err(forbidden_event("publish", event));
-            }
-        }
-        Ok(())
+        (events.iter())
+            .try_for_each(|event| check_event(grants, Permission::Publish, "publish", event))
     }
 
     /// Checks that the caller may change this entry of the state.
@@ -195,17 +185,7 @@ impl Caller {
     /// # Errors
     /// 403 if it may not.
     pub(crate) fn check_write(&self, entry: &NewEvent<'_>) -> ApiResult<()> {
-        check_topic(&entry.topic)?;
-        let grants = self.grants();
-        match grants.permits(
-            Permission::Write,
-            &entry.namespace,
-            &entry.topic,
-            &entry.key,
-        ) {
-            true => Ok(()),
-            false => Err(forbidden_event("write", entry)),
-        }
+        check_event(self.grants(), Permission::Write, "write", entry)
     }
 
     /// Whether the caller's access can end while the agent runs with the same configuration.
@@ -248,21 +228,24 @@ pub fn reserved_topic_reason(topic: &str) -> Option<String> {
     })
 }
 
-fn check_topic(topic: &str) -> ApiResult<()> {
-    match reserved_topic_reason(topic) {
-        None => Ok(()),
-        Some(reason) => Err(ApiError::new(ErrorCode::TopicReserved, reason)),
+/// Checks a permission for an event. `verb` names the permission in the error.
+fn check_event(
+    grants: &Grants,
+    permission: Permission,
+    verb: &str,
+    event: &NewEvent<'_>,
+) -> ApiResult<()> {
+    let (topic, namespace) = (&event.topic, &event.namespace);
+    if let Some(reason) = reserved_topic_reason(topic) {
+        return Err(ApiError::new(ErrorCode::TopicReserved, reason));
     }
-}
-
-fn forbidden_event(permission: &str, event: &NewEvent<'_>) -> ApiError {
-    ApiError::new(
-        ErrorCode::PermissionDenied,
-        format!(
-            "the token has no permission to {permission} the topic {:?} in the namespace {:?}: add a rule to one of its policies",
-            event.topic, event.namespace
-        ),
-    )
+    if grants.permits(permission, namespace, topic, &event.key) {
+        return Ok(());
+    }
+    let message = format!(
+        "the token has no permission to {verb} the topic {topic:?} in the namespace {namespace:?}: add a rule to one of its policies"
+    );
+    Err(ApiError::new(ErrorCode::PermissionDenied, message))
 }
 
 impl<S: Sync> FromRequestParts<S> for Caller {

@@ -4,10 +4,8 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use bytes::Bytes;
-use http::StatusCode;
 use http::request::Parts;
-use tidings_access::{Grants, Level, Right, Token};
-use tidings_api_types::ErrorCode;
+use tidings_access::{Level, Right, Token};
 
 use crate::access::app_token::{AppRejection, AppToken};
 use crate::access::application::check_token;
@@ -54,7 +52,7 @@ impl Authorization {
             .map(|timeline| (timeline, timeline.state().records_version()));
         loop {
             let denial = match self.authorize(action, parts, body).await {
-                Err(denial) if denial.error.status == StatusCode::FORBIDDEN => denial,
+                Err(denial) if denial.error.is_denial() => denial,
                 decided => return decided,
             };
             if let (Some(timeline), None) = (timeline, presented) {
@@ -85,9 +83,12 @@ impl Authorization {
             Err(Denied::WrongToken) => {
                 let presented = presented_token(&parts.headers).ok_or(Denied::NoToken)?;
                 if let Some(token) = AppToken::parse(presented) {
-                    return self
-                        .authorize_application(action, &token, parts, body)
-                        .await;
+                    let identity = identify_application(&self.app, &token, presented).await?;
+                    let caller = admit(identity, action, |_| {
+                        Denied::Application(AppRejection::Role).into()
+                    })?;
+                    verify_request(&self.app, &token, parts, body).await?;
+                    return Ok(caller);
                 }
                 self.identify(presented).await?
             }
@@ -98,17 +99,7 @@ impl Authorization {
         {
             return Ok(Caller::new(Arc::clone(&self.unlimited), false));
         }
-        let requirement = action.ok_or(Denied::Undeclared)?.requirement();
-        match is_met(requirement, &identity.grants) {
-            true => Ok(Caller::new(
-                identity,
-                matches!(requirement, Requirement::Events(_)),
-            )),
-            false => Err(Denial {
-                error: missing_permission(requirement),
-                accessor: identity.accessor.clone(),
-            }),
-        }
+        admit(identity, action, missing_permission)
     }
 
     /// Finds the owner of a bearer token.
@@ -138,7 +129,7 @@ impl Authorization {
             return Ok(None);
         };
         match self.identify(presented).await {
-            Err(error) if error.status == StatusCode::FORBIDDEN => Err(error),
+            Err(error) if error.is_denial() => Err(error),
             found => Ok(found.ok()),
         }
     }
@@ -149,30 +140,6 @@ impl Authorization {
             Backend::Server(timeline) => self.app.callers.anonymous(&timeline.state()),
             Backend::Relay(_) => None,
         }
-    }
-
-    /// Authorizes a request that an application has signed.
-    async fn authorize_application(
-        &self,
-        action: Option<Action>,
-        token: &AppToken<'_>,
-        parts: &Parts,
-        body: &mut Body,
-    ) -> Result<Caller, Denial> {
-        let presented = presented_token(&parts.headers).ok_or(Denied::NoToken)?;
-        let identity = identify_application(&self.app, token, presented).await?;
-        let requirement = action.ok_or(Denied::Undeclared)?.requirement();
-        if !is_met(requirement, &identity.grants) {
-            return Err(Denial {
-                error: Denied::Application(AppRejection::Role).into(),
-                accessor: identity.accessor.clone(),
-            });
-        }
-        verify_request(&self.app, token, parts, body).await?;
-        Ok(Caller::new(
-            identity,
-            matches!(requirement, Requirement::Events(_)),
-        ))
     }
 }
 
@@ -199,20 +166,29 @@ fn missing_permission(requirement: Requirement) -> ApiError {
         Requirement::Events(permission) => format!("the permission {permission:?}"),
         Requirement::Right(right, level) => format!("the right {right:?} = {level:?}"),
     };
-    let message = format!(
-        "Permission denied: the policies of this token lack {}",
-        missing.to_lowercase()
-    );
-    ApiError::new(ErrorCode::PermissionDenied, message)
+    let missing = missing.to_lowercase();
+    ApiError::permission_denied_with(&format!("the policies of this token lack {missing}"))
 }
 
-/// Whether these permissions are enough for the action; for events, whether they permit it for some.
-fn is_met(requirement: Requirement, grants: &Grants) -> bool {
-    match requirement {
+/// Admits a caller whose permissions are enough for the action; for events, if they permit it for some. `deny` creates
+/// the error for other callers.
+fn admit(
+    identity: Arc<Identity>,
+    action: Option<Action>,
+    deny: impl FnOnce(Requirement) -> ApiError,
+) -> Result<Caller, Denial> {
+    let requirement = action.ok_or(Denied::Undeclared)?.requirement();
+    let is_met = match requirement {
         Requirement::Nothing => true,
-        Requirement::Events(permission) => grants.permits_some(permission),
-        Requirement::Right(right, level) => grants.has_right(right, level),
+        Requirement::Events(permission) => identity.grants.permits_some(permission),
+        Requirement::Right(right, level) => identity.grants.has_right(right, level),
+    };
+    if !is_met {
+        let (error, accessor) = (deny(requirement), identity.accessor.clone());
+        return Err(Denial { error, accessor });
     }
+    let must_apply = matches!(requirement, Requirement::Events(_));
+    Ok(Caller::new(identity, must_apply))
 }
 
 /// Finds the application that has signed a token.

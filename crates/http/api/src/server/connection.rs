@@ -11,6 +11,7 @@ use tokio::net::TcpStream;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Sleep, sleep};
 use tokio_rustls::server::TlsStream;
+use tokio_util::either::Either;
 
 use crate::access::limits_by_address::ClientSlot;
 use crate::metrics::{GaugeGuard, Metrics};
@@ -34,11 +35,8 @@ pub(crate) struct Connection {
     prefix_end: u8,
 }
 
-#[derive(Debug)]
-enum Stream {
-    Plain(Socket),
-    Tls(Box<TlsStream<Socket>>),
-}
+/// A socket without TLS, or with it.
+type Stream = Either<Socket, Box<TlsStream<Socket>>>;
 
 /// An accepted socket, which fails when the peer stops reading.
 ///
@@ -119,7 +117,7 @@ impl Socket {
 impl Connection {
     /// A connection without TLS.
     pub(crate) fn plain(socket: Socket) -> Connection {
-        Connection::new(Stream::Plain(socket))
+        Connection::new(Either::Left(socket))
     }
 
     /// Performs the TLS handshake. The caller has to limit the time.
@@ -128,7 +126,7 @@ impl Connection {
     /// If the connection fails, or one side rejects the other.
     pub(crate) async fn encrypted(socket: Socket, tls: &ServerTls) -> io::Result<Connection> {
         let stream = tls.accept(socket).await?;
-        Ok(Connection::new(Stream::Tls(Box::new(stream))))
+        Ok(Connection::new(Either::Right(Box::new(stream))))
     }
 
     fn new(stream: Stream) -> Connection {
@@ -257,26 +255,6 @@ impl AsyncWrite for Socket {
     }
 }
 
-/// Calls a method of the stream, whichever it is.
-macro_rules! either {
-    ($stream:expr, $method:ident($($argument:expr),*)) => {
-        match $stream {
-            Stream::Plain(stream) => Pin::new(stream).$method($($argument),*),
-            Stream::Tls(stream) => Pin::new(&mut **stream).$method($($argument),*),
-        }
-    };
-}
-
-impl AsyncRead for Stream {
-    fn poll_read(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        either!(self.get_mut(), poll_read(cx, buffer))
-    }
-}
-
 impl AsyncRead for Connection {
     fn poll_read(
         mut self: Pin<&mut Self>,
@@ -300,7 +278,7 @@ impl AsyncWrite for Connection {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        either!(&mut self.get_mut().stream, poll_write(cx, bytes))
+        Pin::new(&mut self.get_mut().stream).poll_write(cx, bytes)
     }
 
     fn poll_write_vectored(
@@ -308,22 +286,19 @@ impl AsyncWrite for Connection {
         cx: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        either!(&mut self.get_mut().stream, poll_write_vectored(cx, slices))
+        Pin::new(&mut self.get_mut().stream).poll_write_vectored(cx, slices)
     }
 
     fn is_write_vectored(&self) -> bool {
-        match &self.stream {
-            Stream::Plain(stream) => stream.is_write_vectored(),
-            Stream::Tls(stream) => stream.is_write_vectored(),
-        }
+        self.stream.is_write_vectored()
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        either!(&mut self.get_mut().stream, poll_flush(cx))
+        Pin::new(&mut self.get_mut().stream).poll_flush(cx)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        either!(&mut self.get_mut().stream, poll_shutdown(cx))
+        Pin::new(&mut self.get_mut().stream).poll_shutdown(cx)
     }
 }
 

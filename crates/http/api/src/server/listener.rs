@@ -39,7 +39,7 @@ use crate::server::connection::{Connection, ConnectionSlot, Socket, close};
 use crate::server::endless_response::{self, Handover};
 use crate::server::revocation::revoke_outdated_callers;
 use crate::server::router::{identify_client, reject_connection, router};
-use crate::server::stalled_streams::{StallGuard, until_closed};
+use crate::server::stalled_streams::StallGuard;
 
 /// Connections beyond the limit that get a response at the same time; further ones are closed without it.
 const REJECTIONS_MAX: usize = 64;
@@ -419,7 +419,8 @@ async fn serve(
         }));
         let connection = async { drive!(protocols.http2.serve_connection(io, service), Ok(())) };
         // Boxed, so that the more common HTTP/1 connections need less memory.
-        Box::pin(until_closed(close, connection, Ok(()))).await
+        let ended = Box::pin(close.run_until_cancelled(connection)).await;
+        ended.unwrap_or(Ok(()))
     } else {
         let handover = Arc::new(Handover::default());
         service.handover = Some(Arc::clone(&handover));

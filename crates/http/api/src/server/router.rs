@@ -8,7 +8,7 @@ use axum::extract::{MatchedPath, Request, State};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Method, header};
+use http::{HeaderMap, HeaderValue, Method, Uri, header};
 use http_body_util::BodyExt as _;
 use percent_encoding::percent_decode_str;
 use tidings_api_types::ErrorCode;
@@ -219,90 +219,67 @@ impl Gate {
         if path.is_empty() {
             return Err(Box::new(not_found()));
         }
-        let query_max = self.app.config.http.query_bytes_max;
-        if request
-            .uri()
-            .query()
-            .is_some_and(|query| query.len() > query_max)
-        {
-            let error = ApiError::new(
-                ErrorCode::QueryTooLong,
-                format!(
-                    "the query string has more than {query_max} bytes: split it into several requests"
-                ),
-            );
-            return Err(Box::new(error_response(path, request.headers(), error)));
-        }
-        if percent_decode_str(request.uri().path())
-            .decode_utf8()
-            .is_err()
-        {
-            let error = ApiError::new(
-                ErrorCode::PathInvalid,
-                "the decoded path is not UTF-8: encode names as UTF-8 before percent-encoding them",
-            );
-            return Err(Box::new(error_response(path, request.headers(), error)));
-        }
-        let declared: Vec<&Route> = self
-            .table
-            .iter()
-            .filter(|route| route.path == path)
-            .collect();
+        let (mut parts, mut body) = request.into_parts();
+        let reject = |error| Box::new(error_response(path, &parts.headers, error));
+        self.check_target(&parts.uri).map_err(reject)?;
+        let declared: Vec<&Route> = self.table.iter().filter(|it| it.path == path).collect();
         // HEAD is allowed wherever GET is, except for the stream, as in Nomad.
-        let method = match request.method() {
+        let method = match &parts.method {
             &Method::HEAD if path != NOMAD_STREAM_PATH => &Method::GET,
             method => method,
         };
-        let action = declared
-            .iter()
-            .find(|route| route.method == *method)
-            .map(|route| route.action);
+        let route = declared.iter().find(|route| route.method == *method);
+        let action = route.map(|route| route.action);
         if action.is_none() && !declared.is_empty() {
             return Err(Box::new(method_not_allowed(path, &declared)));
         }
-        let (mut parts, mut body) = request.into_parts();
-        match self
-            .authorization
-            .authorize_or_confirm_denial(action, &parts, &mut body)
-            .await
-        {
-            Ok(caller) => {
-                // A supervisor would restart an agent whose health check fails, and a relay would miss revocations.
-                let is_limited = !matches!(action, Some(Action::ReadHealth | Action::CheckTokens));
-                let limited = match is_limited {
-                    true => self.limit_rate(&caller, &parts, body),
-                    false => Ok(body),
-                };
-                let body = match limited {
-                    Ok(body) => body,
-                    Err(error) => {
-                        return Err(Box::new(error_response(path, &parts.headers, error)));
-                    }
-                };
-                parts.extensions.insert(caller);
-                Ok(Request::from_parts(parts, body))
-            }
-            Err(Denial { error, accessor }) => {
-                self.app.metrics.requests_denied.increment();
-                debug!(code = %error.details.code, accessor, path, "denied a request");
-                let peer = parts.extensions.get::<PeerAddress>();
-                if presented_token(&parts.headers).is_some()
-                    || parts.headers.contains_key(header::AUTHORIZATION)
-                {
-                    (self.app.refusal_log).record(peer.copied(), &accessor, &error);
-                }
-                if accessor.is_empty()
-                    && error.is_denial()
-                    && presented_token(&parts.headers).is_some()
-                    && let Some(peer) = peer
-                {
-                    sleep(self.app.shared.wrong_tokens.record(*peer)).await;
-                }
-                let mut response = error_response(path, &parts.headers, error);
-                response.extensions_mut().insert(DeniedAccessor(accessor));
-                Err(Box::new(response))
-            }
+        let authorizing =
+            (self.authorization).authorize_or_confirm_denial(action, &parts, &mut body);
+        let caller = match authorizing.await {
+            Ok(caller) => caller,
+            Err(denial) => return Err(Box::new(self.deny(path, &parts, denial).await)),
+        };
+        // A supervisor would restart an agent whose health check fails, and a relay would miss revocations.
+        if !matches!(action, Some(Action::ReadHealth | Action::CheckTokens)) {
+            body = self.limit_rate(&caller, &parts, body).map_err(reject)?;
         }
+        parts.extensions.insert(caller);
+        Ok(Request::from_parts(parts, body))
+    }
+
+    /// Checks the path and the query string.
+    fn check_target(&self, uri: &Uri) -> ApiResult<()> {
+        let query_max = self.app.config.http.query_bytes_max;
+        if uri.query().is_some_and(|query| query.len() > query_max) {
+            let message = format!(
+                "the query string has more than {query_max} bytes: split it into several requests"
+            );
+            return Err(ApiError::new(ErrorCode::QueryTooLong, message));
+        }
+        if percent_decode_str(uri.path()).decode_utf8().is_err() {
+            let message =
+                "the decoded path is not UTF-8: encode names as UTF-8 before percent-encoding them";
+            return Err(ApiError::new(ErrorCode::PathInvalid, message));
+        }
+        Ok(())
+    }
+
+    /// Counts and logs a denial. Delays the response if the token may be a guess.
+    async fn deny(&self, path: &str, parts: &Parts, denial: Denial) -> Response {
+        let Denial { error, accessor } = denial;
+        self.app.metrics.requests_denied.increment();
+        debug!(code = %error.details.code, accessor, path, "denied a request");
+        let peer = parts.extensions.get::<PeerAddress>().copied();
+        let has_token = presented_token(&parts.headers).is_some();
+        if has_token || parts.headers.contains_key(header::AUTHORIZATION) {
+            self.app.refusal_log.record(peer, &accessor, &error);
+        }
+        if let Some(peer) = peer.filter(|_| has_token && accessor.is_empty() && error.is_denial()) {
+            sleep(self.app.shared.wrong_tokens.record(peer)).await;
+        }
+        let mut response = error_response(path, &parts.headers, error);
+        response.extensions_mut().insert(DeniedAccessor(accessor));
+        response
     }
 
     /// Applies the limits on what one caller may send per second.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::handler::Handler;
 use axum::response::Response;
-use axum::routing::{self, MethodRouter};
+use axum::routing::{self, MethodFilter, MethodRouter};
 use http::{HeaderMap, Method, Uri};
 use tidings_api_types::nomad::ENDPOINTS;
 
@@ -37,21 +37,6 @@ pub(crate) struct Route {
 }
 
 impl Route {
-    fn new(
-        method: Method,
-        path: &'static str,
-        action: Action,
-        handler: MethodRouter<Arc<App>>,
-    ) -> Route {
-        Route {
-            method,
-            path,
-            action,
-            handler,
-            needs_server: true,
-        }
-    }
-
     /// Every agent handles the route itself, even without a timeline.
     fn local(self) -> Route {
         Route {
@@ -72,141 +57,125 @@ pub(crate) fn needs_server(routes: &[Route], path: &str) -> bool {
 pub(crate) fn table() -> Vec<Route> {
     use Action::*;
     let mut routes = vec![
-        get("/", ReadPage, page).local(),
-        get("/page.js", ReadPage, page).local(),
-        get("/page.css", ReadPage, page).local(),
-        get("/icon.svg", ReadPage, page).local(),
-        get(NOMAD_STREAM_PATH, ReadEvents, stream::event_stream).local(),
-        get("/v1/events", ReadEventsSocket, stream::events_websocket).local(),
-        post("/v1/events", WriteEvents, publish::publish).local(),
-        get("/v1/events/{index}/reporters", ReadStatus, reporters::get),
-        put("/v1/event/fire/{name}", WriteEvents, user_events::fire).local(),
-        get("/v1/event/list", ReadEvents, user_events::list).local(),
-        get("/v1/peers", ReadStatus, gluster::rest::peers).local(),
-        post("/v1/listen", WriteEvents, gluster::rest::listen).local(),
-        get("/v1/state", ReadState, state::topics::list),
-        get("/v1/state/{topic}", ReadState, state::at::list),
-        get("/v1/state/{topic}/{*key}", ReadState, state::at::get),
-        put("/v1/state/{topic}/{*key}", WriteState, state::entries::put),
-        delete("/v1/state/{topic}/{*key}", WriteState, state::entries::delete),
-        get("/v1/catalog", ReadCatalog, catalog::list),
-        get("/v1/catalog/{topic}/{type}", ReadCatalog, catalog::get),
-        put("/v1/catalog/{topic}/{type}", ChangeCatalog, catalog::put),
-        delete("/v1/catalog/{topic}/{type}", ChangeCatalog, catalog::delete),
-        get("/v1/servers", ReadServers, servers::list),
-        get("/v1/addresses", ReadOwn, servers::addresses),
-        post("/v1/servers/transfer-leader", ChangeServers, servers::transfer_leader),
-        post("/v1/servers/{name}/promote", ChangeServers, servers::promote),
-        delete("/v1/servers/{name}", ChangeServers, servers::remove),
-        get("/v1/tokens/self", ReadOwn, tokens::own).local(),
-        get("/v1/tokens", ReadAccess, tokens::list),
-        post("/v1/tokens", ChangeAccess, tokens::create),
-        post("/v1/tokens/check", CheckTokens, tokens::check),
-        get("/v1/tokens/{accessor}", ReadAccess, tokens::get),
-        delete("/v1/tokens/{accessor}", ChangeAccess, tokens::revoke),
-        post(DENIED_PATH, CheckTokens, audit::record_denied),
-        get("/v1/policies", ReadAccess, policies::list),
-        get("/v1/policies/{name}", ReadAccess, policies::get),
-        put("/v1/policies/{name}", ChangeAccess, policies::put),
-        delete("/v1/policies/{name}", ChangeAccess, policies::delete),
-        get("/v1/issuers", ReadAccess, issuers::list),
-        get("/v1/issuers/{name}", ReadAccess, issuers::get),
-        put("/v1/issuers/{name}", ChangeAccess, issuers::put),
-        delete("/v1/issuers/{name}", ChangeAccess, issuers::delete),
-        get("/v1/apps", ReadAccess, applications::list),
-        put("/v1/apps/{id}", ChangeAccess, applications::put),
-        delete("/v1/apps/{id}", ChangeAccess, applications::delete),
-        post("/v1/apps/{id}/check", CheckTokens, applications::check),
-        get("/v1/webhooks", ReadWebhooks, webhooks::list),
-        get("/v1/webhooks/{name}", ReadWebhooks, webhooks::get),
-        put("/v1/webhooks/{name}", ChangeWebhooks, webhooks::put),
-        delete("/v1/webhooks/{name}", ChangeWebhooks, webhooks::delete),
-        post("/v1/webhooks/{name}/test", ChangeWebhooks, webhooks::test),
-        get("/v1/webhooks/{name}/attempts", ReadWebhooks, webhooks::attempts),
-        get("/v1/webhooks/{name}/attempts/{id}", ReadWebhooks, webhooks::attempt),
-        post("/v1/webhooks/{name}/attempts/{id}/resend", ChangeWebhooks, webhooks::resend_attempt),
-        get("/v1/webhooks/{name}/dead", ReadWebhooks, webhooks::dead_letters),
-        delete("/v1/webhooks/{name}/dead", ChangeWebhooks, webhooks::drop_dead_letters),
-        post("/v1/webhooks/{name}/dead/retry", ChangeWebhooks, webhooks::retry_dead_letters),
-        get("/v1/deliveries", ReadWebhooks, webhooks::deliveries),
-        get("/v1/counters", ReadWebhooks, counters::list),
-        get("/v1/counters/{name}", ReadWebhooks, counters::get),
-        put("/v1/counters/{name}", ChangeWebhooks, counters::put),
-        delete("/v1/counters/{name}", ChangeWebhooks, counters::delete),
-        post(DELIVERY_PATH, Deliver, inboxes::receive::receive).local(),
-        put(DELIVERY_PATH, Deliver, inboxes::receive::receive).local(),
-        get("/v1/inboxes", ReadWebhooks, inboxes::management::list),
-        get("/v1/inboxes/{name}", ReadWebhooks, inboxes::management::get),
-        put("/v1/inboxes/{name}", ChangeWebhooks, inboxes::management::put),
-        delete("/v1/inboxes/{name}", ChangeWebhooks, inboxes::management::delete),
-        post("/v1/inboxes/{name}/try", ReadWebhooks, inboxes::deliveries::try_body),
-        get("/v1/inboxes/{name}/deliveries", ReadWebhooks, inboxes::deliveries::last),
-        get("/v1/inboxes/{name}/failed", ReadWebhooks, inboxes::deliveries::list_failed),
-        delete("/v1/inboxes/{name}/failed", ChangeWebhooks, inboxes::deliveries::drop_failed),
-        get("/v1/inboxes/{name}/failed/{id}", ReadWebhooks, inboxes::deliveries::get_failed),
-        post("/v1/inboxes/{name}/failed/retry", ChangeWebhooks, inboxes::deliveries::retry_failed),
-        get(KEYS_PATH, CheckTokens, inboxes::relayed::keys),
-        post(RELAYED_PATH, CheckTokens, inboxes::relayed::deliveries),
+        route(Method::GET, "/", ReadPage, page).local(),
+        route(Method::GET, "/page.js", ReadPage, page).local(),
+        route(Method::GET, "/page.css", ReadPage, page).local(),
+        route(Method::GET, "/icon.svg", ReadPage, page).local(),
+        route(Method::GET, NOMAD_STREAM_PATH, ReadEvents, stream::event_stream).local(),
+        route(Method::GET, "/v1/events", ReadEventsSocket, stream::events_websocket).local(),
+        route(Method::POST, "/v1/events", WriteEvents, publish::publish).local(),
+        route(Method::GET, "/v1/events/{index}/reporters", ReadStatus, reporters::get),
+        route(Method::PUT, "/v1/event/fire/{name}", WriteEvents, user_events::fire).local(),
+        route(Method::GET, "/v1/event/list", ReadEvents, user_events::list).local(),
+        route(Method::GET, "/v1/peers", ReadStatus, gluster::rest::peers).local(),
+        route(Method::POST, "/v1/listen", WriteEvents, gluster::rest::listen).local(),
+        route(Method::GET, "/v1/state", ReadState, state::topics::list),
+        route(Method::GET, "/v1/state/{topic}", ReadState, state::at::list),
+        route(Method::GET, "/v1/state/{topic}/{*key}", ReadState, state::at::get),
+        route(Method::PUT, "/v1/state/{topic}/{*key}", WriteState, state::entries::put),
+        route(Method::DELETE, "/v1/state/{topic}/{*key}", WriteState, state::entries::delete),
+        route(Method::GET, "/v1/catalog", ReadCatalog, catalog::list),
+        route(Method::GET, "/v1/catalog/{topic}/{type}", ReadCatalog, catalog::get),
+        route(Method::PUT, "/v1/catalog/{topic}/{type}", ChangeCatalog, catalog::put),
+        route(Method::DELETE, "/v1/catalog/{topic}/{type}", ChangeCatalog, catalog::delete),
+        route(Method::GET, "/v1/servers", ReadServers, servers::list),
+        route(Method::GET, "/v1/addresses", ReadOwn, servers::addresses),
+        route(Method::POST, "/v1/servers/transfer-leader", ChangeServers, servers::transfer_leader),
+        route(Method::POST, "/v1/servers/{name}/promote", ChangeServers, servers::promote),
+        route(Method::DELETE, "/v1/servers/{name}", ChangeServers, servers::remove),
+        route(Method::GET, "/v1/tokens/self", ReadOwn, tokens::own).local(),
+        route(Method::GET, "/v1/tokens", ReadAccess, tokens::list),
+        route(Method::POST, "/v1/tokens", ChangeAccess, tokens::create),
+        route(Method::POST, "/v1/tokens/check", CheckTokens, tokens::check),
+        route(Method::GET, "/v1/tokens/{accessor}", ReadAccess, tokens::get),
+        route(Method::DELETE, "/v1/tokens/{accessor}", ChangeAccess, tokens::revoke),
+        route(Method::POST, DENIED_PATH, CheckTokens, audit::record_denied),
+        route(Method::GET, "/v1/policies", ReadAccess, policies::list),
+        route(Method::GET, "/v1/policies/{name}", ReadAccess, policies::get),
+        route(Method::PUT, "/v1/policies/{name}", ChangeAccess, policies::put),
+        route(Method::DELETE, "/v1/policies/{name}", ChangeAccess, policies::delete),
+        route(Method::GET, "/v1/issuers", ReadAccess, issuers::list),
+        route(Method::GET, "/v1/issuers/{name}", ReadAccess, issuers::get),
+        route(Method::PUT, "/v1/issuers/{name}", ChangeAccess, issuers::put),
+        route(Method::DELETE, "/v1/issuers/{name}", ChangeAccess, issuers::delete),
+        route(Method::GET, "/v1/apps", ReadAccess, applications::list),
+        route(Method::PUT, "/v1/apps/{id}", ChangeAccess, applications::put),
+        route(Method::DELETE, "/v1/apps/{id}", ChangeAccess, applications::delete),
+        route(Method::POST, "/v1/apps/{id}/check", CheckTokens, applications::check),
+        route(Method::GET, "/v1/webhooks", ReadWebhooks, webhooks::list),
+        route(Method::GET, "/v1/webhooks/{name}", ReadWebhooks, webhooks::get),
+        route(Method::PUT, "/v1/webhooks/{name}", ChangeWebhooks, webhooks::put),
+        route(Method::DELETE, "/v1/webhooks/{name}", ChangeWebhooks, webhooks::delete),
+        route(Method::POST, "/v1/webhooks/{name}/test", ChangeWebhooks, webhooks::test),
+        route(Method::GET, "/v1/webhooks/{name}/attempts", ReadWebhooks, webhooks::attempts),
+        route(Method::GET, "/v1/webhooks/{name}/attempts/{id}", ReadWebhooks, webhooks::attempt),
+        route(Method::POST, "/v1/webhooks/{name}/attempts/{id}/resend", ChangeWebhooks, webhooks::resend_attempt),
+        route(Method::GET, "/v1/webhooks/{name}/dead", ReadWebhooks, webhooks::dead_letters),
+        route(Method::DELETE, "/v1/webhooks/{name}/dead", ChangeWebhooks, webhooks::drop_dead_letters),
+        route(Method::POST, "/v1/webhooks/{name}/dead/retry", ChangeWebhooks, webhooks::retry_dead_letters),
+        route(Method::GET, "/v1/deliveries", ReadWebhooks, webhooks::deliveries),
+        route(Method::GET, "/v1/counters", ReadWebhooks, counters::list),
+        route(Method::GET, "/v1/counters/{name}", ReadWebhooks, counters::get),
+        route(Method::PUT, "/v1/counters/{name}", ChangeWebhooks, counters::put),
+        route(Method::DELETE, "/v1/counters/{name}", ChangeWebhooks, counters::delete),
+        route(Method::POST, DELIVERY_PATH, Deliver, inboxes::receive::receive).local(),
+        route(Method::PUT, DELIVERY_PATH, Deliver, inboxes::receive::receive).local(),
+        route(Method::GET, "/v1/inboxes", ReadWebhooks, inboxes::management::list),
+        route(Method::GET, "/v1/inboxes/{name}", ReadWebhooks, inboxes::management::get),
+        route(Method::PUT, "/v1/inboxes/{name}", ChangeWebhooks, inboxes::management::put),
+        route(Method::DELETE, "/v1/inboxes/{name}", ChangeWebhooks, inboxes::management::delete),
+        route(Method::POST, "/v1/inboxes/{name}/try", ReadWebhooks, inboxes::deliveries::try_body),
+        route(Method::GET, "/v1/inboxes/{name}/deliveries", ReadWebhooks, inboxes::deliveries::last),
+        route(Method::GET, "/v1/inboxes/{name}/failed", ReadWebhooks, inboxes::deliveries::list_failed),
+        route(Method::DELETE, "/v1/inboxes/{name}/failed", ChangeWebhooks, inboxes::deliveries::drop_failed),
+        route(Method::GET, "/v1/inboxes/{name}/failed/{id}", ReadWebhooks, inboxes::deliveries::get_failed),
+        route(Method::POST, "/v1/inboxes/{name}/failed/retry", ChangeWebhooks, inboxes::deliveries::retry_failed),
+        route(Method::GET, KEYS_PATH, CheckTokens, inboxes::relayed::keys),
+        route(Method::POST, RELAYED_PATH, CheckTokens, inboxes::relayed::deliveries),
         // The handler checks the rights.
-        get("/v1/gluster/settings", ReadOwn, gluster::settings::get),
-        put("/v1/gluster/settings", ChangeServers, gluster::settings::put),
-        get("/v1/history", ReadEvents, history::page),
-        get("/v1/history/count", ReadEvents, history::count),
-        get("/v1/history/diff", ReadEvents, history::diff),
-        get("/v1/history/facets", ReadEvents, history::facets),
-        get("/v1/history/event", ReadEvents, history::explain::event),
-        get("/v1/history/changes", ReadEvents, history::explain::changes),
-        get("/v1/history/object", ReadEvents, history::explain::object),
-        get("/v1/history/spans", ReadEvents, history::explain::spans),
-        get("/v1/history/rates", ReadEvents, history::rates),
-        get("/v1/history/digests", ReadServers, history::digests::digests),
-        get("/v1/history/head", ReadServers, history::chain::head),
-        post("/v1/history/head", ChangeServers, history::chain::seal),
-        get("/v1/history/chain", ReadServers, history::chain::links),
-        get(SNAPSHOT_PATH, TransferSnapshot, snapshot::save),
-        post(SNAPSHOT_PATH, TransferSnapshot, snapshot::restore),
-        get("/v1/status", ReadOwn, status::status).local(),
-        get("/v1/health/live", ReadHealth, status::live).local(),
-        get("/v1/health/ready", ReadHealth, status::ready).local(),
-        get("/v1/health/gluster", ReadHealth, gluster::rest::health).local(),
-        get("/v1/metrics", ReadStatus, metrics::metrics).local(),
-        get("/v1/openapi.json", ReadDescription, status::description).local(),
-        get("/v1/agent/self", ReadOwn, nomad_api::agent),
+        route(Method::GET, "/v1/gluster/settings", ReadOwn, gluster::settings::get),
+        route(Method::PUT, "/v1/gluster/settings", ChangeServers, gluster::settings::put),
+        route(Method::GET, "/v1/history", ReadEvents, history::page),
+        route(Method::GET, "/v1/history/count", ReadEvents, history::count),
+        route(Method::GET, "/v1/history/diff", ReadEvents, history::diff),
+        route(Method::GET, "/v1/history/facets", ReadEvents, history::facets),
+        route(Method::GET, "/v1/history/event", ReadEvents, history::explain::event),
+        route(Method::GET, "/v1/history/changes", ReadEvents, history::explain::changes),
+        route(Method::GET, "/v1/history/object", ReadEvents, history::explain::object),
+        route(Method::GET, "/v1/history/spans", ReadEvents, history::explain::spans),
+        route(Method::GET, "/v1/history/rates", ReadEvents, history::rates),
+        route(Method::GET, "/v1/history/digests", ReadServers, history::digests::digests),
+        route(Method::GET, "/v1/history/head", ReadServers, history::chain::head),
+        route(Method::POST, "/v1/history/head", ChangeServers, history::chain::seal),
+        route(Method::GET, "/v1/history/chain", ReadServers, history::chain::links),
+        route(Method::GET, SNAPSHOT_PATH, TransferSnapshot, snapshot::save),
+        route(Method::POST, SNAPSHOT_PATH, TransferSnapshot, snapshot::restore),
+        route(Method::GET, "/v1/status", ReadOwn, status::status).local(),
+        route(Method::GET, "/v1/health/live", ReadHealth, status::live).local(),
+        route(Method::GET, "/v1/health/ready", ReadHealth, status::ready).local(),
+        route(Method::GET, "/v1/health/gluster", ReadHealth, gluster::rest::health).local(),
+        route(Method::GET, "/v1/metrics", ReadStatus, metrics::metrics).local(),
+        route(Method::GET, "/v1/openapi.json", ReadDescription, status::description).local(),
+        route(Method::GET, "/v1/agent/self", ReadOwn, nomad_api::agent),
     ];
-    routes.extend(ENDPOINTS.iter().map(|endpoint| get(endpoint.path, ReadState, nomad_api::read)));
+    routes.extend(ENDPOINTS.iter().map(|endpoint| route(Method::GET, endpoint.path, ReadState, nomad_api::read)));
     routes
 }
 
-fn get<T: 'static>(
+fn route<T: 'static>(
+    method: Method,
     path: &'static str,
     action: Action,
     handler: impl Handler<T, Arc<App>>,
 ) -> Route {
-    Route::new(Method::GET, path, action, routing::get(handler))
-}
-
-fn put<T: 'static>(
-    path: &'static str,
-    action: Action,
-    handler: impl Handler<T, Arc<App>>,
-) -> Route {
-    Route::new(Method::PUT, path, action, routing::put(handler))
-}
-
-fn post<T: 'static>(
-    path: &'static str,
-    action: Action,
-    handler: impl Handler<T, Arc<App>>,
-) -> Route {
-    Route::new(Method::POST, path, action, routing::post(handler))
-}
-
-fn delete<T: 'static>(
-    path: &'static str,
-    action: Action,
-    handler: impl Handler<T, Arc<App>>,
-) -> Route {
-    Route::new(Method::DELETE, path, action, routing::delete(handler))
+    let filter = MethodFilter::try_from(method.clone()).expect("routes have standard methods");
+    Route {
+        method,
+        path,
+        action,
+        handler: routing::on(filter, handler),
+        needs_server: true,
+    }
 }
 
 /// `GET /` and the files of the web page.

@@ -15,7 +15,6 @@
 //! The HTTP library resets an ended stream when the client extends its window. Until then, or until the
 //! connection is closed, it buffers a few bytes of the stream.
 
-use std::future::Future;
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
@@ -154,17 +153,5 @@ async fn end_if_stalled(state: Weak<Mutex<GuardedState>>, guard: StallGuard) {
             Some(due) => next = due,
             None => next = now + guard.write_stall,
         }
-    }
-}
-
-/// Runs a connection until it ends by itself, or returns `if_closed` when `close` is cancelled.
-pub(crate) async fn until_closed<T>(
-    close: CancellationToken,
-    connection: impl Future<Output = T>,
-    if_closed: T,
-) -> T {
-    tokio::select! {
-        ended = connection => ended,
-        () = close.cancelled() => if_closed,
     }
 }
