@@ -96,6 +96,14 @@ pub struct GlusterListening {
     pub restarts: Option<u64>,
 }
 
+/// The response to `POST /v1/listen` without a body, with which `glustereventsd` tests a webhook.
+#[derive(Clone, Copy, Debug, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct ListenTested {
+    /// Always true.
+    pub test: bool,
+}
+
 #[cfg(test)]
 pub(crate) fn describe(api: &mut crate::openapi::Api) {
     // `tidings-gluster` parses the message as `glustereventsd` writes it, and the response is that of a publish.

@@ -21,6 +21,7 @@ pub mod pool;
 pub mod reporters;
 pub mod state;
 pub mod status;
+pub mod status_sections;
 pub mod webhooks;
 
 #[cfg(test)]

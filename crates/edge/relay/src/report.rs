@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde_json::{Value, json};
 use tidings_api::Metric;
+use tidings_api_types::status_sections::{RelaySection, SpoolSection};
 use tidings_spool::{Outbox, Reachability};
 
 use crate::servers::Servers;
@@ -24,38 +25,31 @@ impl Report<'_> {
         let count = |count: &AtomicU64| count.load(Ordering::Relaxed);
         let client = self.servers.client();
         let reachability = self.servers.reachability().current();
-        vec![
-            (
-                "Spool",
-                json!({
-                    "Bytes": spool.bytes,
-                    "BytesMax": spool.bytes_max,
-                    "Transactions": spool.transactions,
-                    "Failed": spool.write_error,
-                    "Forwarded": count(&counts.forwarded),
-                    "Repeated": count(&counts.duplicates),
-                    "Refused": count(&counts.rejected),
-                    "Renumbered": count(&counts.renumbered),
-                    "InDoubt": count(&counts.in_doubt),
-                    "Sender": spool.sender_id,
-                    "Epoch": spool.epoch,
-                }),
-            ),
-            (
-                "Relay",
-                json!({
-                    "Server": client.map(|client| client.address()),
-                    "Reached": reachability == Reachability::Reachable,
-                    "NotReached": match reachability {
-                        Reachability::Unreachable(reason) => Some(reason),
-                        Reachability::Unknown | Reachability::Reachable => None,
-                    },
-                    "Upstreams": streams.streams,
-                    "Filters": streams.views,
-                    "CatchUps": count(self.subscriptions.catch_ups()),
-                }),
-            ),
-        ]
+        let spool = SpoolSection {
+            bytes: spool.bytes,
+            bytes_max: spool.bytes_max,
+            transactions: spool.transactions,
+            failed: spool.write_error,
+            forwarded: count(&counts.forwarded),
+            repeated: count(&counts.duplicates),
+            refused: count(&counts.rejected),
+            renumbered: count(&counts.renumbered),
+            in_doubt: count(&counts.in_doubt),
+            sender: spool.sender_id,
+            epoch: spool.epoch,
+        };
+        let relay = RelaySection {
+            server: client.map(|client| client.address()),
+            reached: reachability == Reachability::Reachable,
+            not_reached: match reachability {
+                Reachability::Unreachable(reason) => Some(reason),
+                Reachability::Unknown | Reachability::Reachable => None,
+            },
+            upstreams: streams.streams,
+            filters: streams.views,
+            catch_ups: count(self.subscriptions.catch_ups()),
+        };
+        vec![("Spool", json!(spool)), ("Relay", json!(relay))]
     }
 
     /// Metrics of `/v1/metrics`.

@@ -2,11 +2,12 @@
 
 mod endpoints;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-pub use endpoints::{ENDPOINTS, Endpoint, Form, Selector};
 use serde::Serialize;
 use tidings_event::Index;
+
+pub use endpoints::{ENDPOINTS, Endpoint, Form, Selector};
 
 /// A server, in the form in which a Nomad server describes itself.
 #[derive(Clone, Debug, Serialize)]
@@ -47,6 +48,26 @@ struct NomadRaftStats {
     last_log_index: String,
     commit_index: String,
     applied_index: String,
+}
+
+/// An item of Nomad's list of services.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct NamespaceServices {
+    /// The namespace.
+    pub namespace: String,
+    /// Its services, sorted by name.
+    pub services: Vec<ServiceTags>,
+}
+
+/// A service of Nomad.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct ServiceTags {
+    /// Its name.
+    pub service_name: String,
+    /// The tags of all its instances.
+    pub tags: BTreeSet<String>,
 }
 
 impl NomadAgent {

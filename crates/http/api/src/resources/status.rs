@@ -9,6 +9,7 @@ use tidings_access::{Level, Right};
 use tidings_api_types::status::{
     AgentStatus, HttpStatus, Live, LogStatus, Ready, StorageStatus, TimelineStatus,
 };
+use tidings_api_types::status_sections::CompressionSection;
 use tidings_api_types::{ErrorCode, OPENAPI_DOCUMENT};
 
 use crate::access::caller::Caller;
@@ -105,26 +106,21 @@ async fn describe_server(app: &App, server: &dyn Timeline) -> ApiResult<AgentSta
     let mut agent = describe_agent(app, &timeline.role, timeline.not_ready.as_deref());
     let compression = &timeline.compression;
     if compression.enabled || compression.segments > 0 {
-        let section = json!({
-            "Enabled": compression.enabled,
-            "Segments": compression.segments,
-            "PlainBytes": compression.plain_bytes,
-            "BacklogSegments": compression.backlog_segments,
-            "Failure": compression.failure,
+        let section = json!(CompressionSection {
+            enabled: compression.enabled,
+            segments: compression.segments,
+            plain_bytes: compression.plain_bytes,
+            backlog_segments: compression.backlog_segments,
+            failure: compression.failure.clone(),
         });
         agent.sections.insert("Compression".to_owned(), section);
     }
+    let servers = timeline.servers.into_iter().map(servers::describe);
     Ok(AgentStatus {
         term: Some(timeline.term),
         leader: Some(timeline.leader),
         last_contact_ms: Some(timeline.last_contact.map(servers::millis)),
-        servers: Some(
-            timeline
-                .servers
-                .into_iter()
-                .map(servers::describe)
-                .collect(),
-        ),
+        servers: Some(servers.collect()),
         timeline: TimelineStatus {
             id: view.timeline.map(|timeline| timeline.to_string()),
             oldest: Some(timeline.oldest),

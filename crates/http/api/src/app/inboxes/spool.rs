@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tidings_api_types::ErrorCode;
 use tidings_api_types::inboxes::{DeliveryAccepted, RelayedResult};
+use tidings_api_types::status_sections::InboxSpoolSection;
 use tidings_error_chain::error_chain;
 use tidings_event::{fields_of, string_of};
 use tidings_inboxes::Verifier;
@@ -136,13 +137,13 @@ impl DeliverySpool {
             Reachability::Unreachable(reason) if status.transactions > 0 => Some(reason),
             _ => None,
         };
-        Some(json!({
-            "Deliveries": status.transactions,
-            "Bytes": status.bytes,
-            "BytesMax": status.bytes_max,
-            "Forwarded": counts.forwarded.load(Ordering::Relaxed),
-            "Refused": counts.rejected.load(Ordering::Relaxed),
-            "Problem": status.write_error.or(stall),
+        Some(json!(InboxSpoolSection {
+            deliveries: status.transactions,
+            bytes: status.bytes,
+            bytes_max: status.bytes_max,
+            forwarded: counts.forwarded.load(Ordering::Relaxed),
+            refused: counts.rejected.load(Ordering::Relaxed),
+            problem: status.write_error.or(stall),
         }))
     }
 

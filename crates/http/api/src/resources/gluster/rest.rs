@@ -7,10 +7,9 @@ use axum::body::Body;
 use axum::extract::State;
 use bytes::BytesMut;
 use data_encoding::HEXLOWER;
-use serde_json::json;
 use sha2::{Digest, Sha256};
 use tidings_api_types::ErrorCode;
-use tidings_api_types::gluster::GlusterHealth;
+use tidings_api_types::gluster::{GlusterHealth, ListenTested};
 use tidings_api_types::pool::Peer;
 use tidings_gluster::GlusterEvent;
 
@@ -73,7 +72,7 @@ pub(crate) async fn listen(State(app): State<Arc<App>>, caller: Caller, body: Bo
     if body.trim_ascii().is_empty() {
         // glusterfs: peer_eventsapi.py node_webhook_test
         caller.will_apply();
-        return Ok(json_response(&json!({ "Test": true })));
+        return Ok(json_response(&ListenTested { test: true }));
     }
     let (event, node_id) = GlusterEvent::from_message(&body).map_err(|error| {
         app.metrics.publish_rejected.increment();

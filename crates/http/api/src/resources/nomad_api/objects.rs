@@ -6,10 +6,9 @@ use std::sync::Arc;
 use memchr::memmem;
 use serde::Deserialize;
 use serde_json::value::RawValue;
-use serde_json::{Value, json};
 use tidings_access::Grants;
 use tidings_api_types::ErrorCode;
-use tidings_api_types::nomad::{Endpoint, Form, Selector};
+use tidings_api_types::nomad::{Endpoint, Form, NamespaceServices, Selector, ServiceTags};
 use tidings_event::FrameView;
 use tidings_timeline::{Entry, StateView};
 
@@ -78,7 +77,9 @@ impl Selection {
                 .map(|(_, job)| format!(r#"{{"Versions":[{job}],"Diffs":null}}"#)),
             Form::List => Some(self.list(objects.map(|(_, object)| object))?),
             Form::JobStubs => Some(self.list(objects.filter_map(|(_, job)| job_stub(&job)))?),
-            Form::ServiceNames => Some(service_names(objects).to_string()),
+            Form::ServiceNames => {
+                Some(serde_json::to_string(&service_names(objects)).map_err(ApiError::internal)?)
+            }
         })
     }
 
@@ -170,7 +171,7 @@ fn job_stub(job: &str) -> Option<String> {
 }
 
 /// The name of each service, with the tags of all its instances.
-fn service_names<'a>(instances: impl Iterator<Item = (&'a str, String)>) -> Value {
+fn service_names<'a>(instances: impl Iterator<Item = (&'a str, String)>) -> Vec<NamespaceServices> {
     let mut namespaces = BTreeMap::<&str, BTreeMap<String, BTreeSet<String>>>::new();
     for (namespace, instance) in instances {
         if let Ok(service) = serde_json::from_str::<Service>(&instance) {
@@ -181,8 +182,11 @@ fn service_names<'a>(instances: impl Iterator<Item = (&'a str, String)>) -> Valu
     }
     let namespaces = namespaces.into_iter().map(|(namespace, services)| {
         let services = services.into_iter();
-        let services = services.map(|(name, tags)| json!({ "ServiceName": name, "Tags": tags }));
-        json!({ "Namespace": namespace, "Services": services.collect::<Value>() })
+        let services = services.map(|(service_name, tags)| ServiceTags { service_name, tags });
+        NamespaceServices {
+            namespace: namespace.to_owned(),
+            services: services.collect(),
+        }
     });
     namespaces.collect()
 }
