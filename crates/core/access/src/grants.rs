@@ -40,12 +40,7 @@ impl Grants {
     /// Permits these actions on all events and entries, and these rights.
     pub fn for_all_events(permissions: Vec<Permission>, rights: Rights) -> Grants {
         Grants {
-            rules: vec![Rule {
-                namespace: String::from("*"),
-                topic: String::from("*"),
-                key_prefix: String::new(),
-                permissions,
-            }],
+            rules: vec![rule_for_all(permissions)],
             rights,
             includes_sensitive: true,
             is_unlimited: false,
@@ -162,6 +157,16 @@ impl Visibility for Grants {
             })
             .all(|rule| permits(&rule.key_prefix) == for_other_keys);
         is_uniform.then_some(for_other_keys)
+    }
+}
+
+/// A rule with these permissions for all namespaces, topics and keys.
+pub(crate) fn rule_for_all(permissions: Vec<Permission>) -> Rule {
+    Rule {
+        namespace: String::from("*"),
+        topic: String::from("*"),
+        key_prefix: String::new(),
+        permissions,
     }
 }
 

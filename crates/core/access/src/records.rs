@@ -1,10 +1,10 @@
 //! Tokens and policies as records of the timeline.
 
 use tidings_api_types::access::issuers::Issuer;
-use tidings_api_types::access::policies::{Level, Permission, Policy, Rights, Rule};
+use tidings_api_types::access::policies::{Level, Permission, Policy, Rights};
 use tidings_timeline::StateView;
 
-use crate::grants::Grants;
+use crate::grants::{Grants, rule_for_all};
 use crate::token::Token;
 
 /// Prefix of the names of issuers' records. Stored in the timeline, so it must not change.
@@ -73,7 +73,7 @@ impl Token {
 fn management() -> Policy {
     Policy {
         description: String::from("Everything"),
-        rules: vec![rule(vec![
+        rules: vec![rule_for_all(vec![
             Permission::Read,
             Permission::Publish,
             Permission::Write,
@@ -85,22 +85,13 @@ fn management() -> Policy {
 fn agent() -> Policy {
     Policy {
         description: String::from("Relay events and streams for programs on the agent's node"),
-        rules: vec![rule(vec![Permission::Read, Permission::Publish])],
+        rules: vec![rule_for_all(vec![Permission::Read, Permission::Publish])],
         rights: Rights {
             agents: Level::Write,
             servers: Level::Read,
             catalog: Level::Read,
             ..Rights::default()
         },
-    }
-}
-
-fn rule(permissions: Vec<Permission>) -> Rule {
-    Rule {
-        namespace: String::from("*"),
-        topic: String::from("*"),
-        key_prefix: String::new(),
-        permissions,
     }
 }
 

@@ -41,10 +41,8 @@ impl EventsSocket {
     /// [`BindError`]
     pub fn bind(config: SocketConfig) -> Result<EventsSocket, BindError> {
         let (listener, file) = socket_file::listen(&config.path, config.group.as_deref())?;
-        let listener = UnixListener::from_std(listener).map_err(|source| BindError::Socket {
-            path: config.path.clone(),
-            source,
-        })?;
+        let listener =
+            UnixListener::from_std(listener).map_err(socket_file::socket_error(&config.path))?;
         Ok(EventsSocket {
             listener,
             file,

@@ -64,10 +64,6 @@ pub(crate) fn listen(
 ) -> Result<(UnixListener, SocketFile), BindError> {
     let group = group.map(group_id).transpose()?;
     remove_stale(path)?;
-    let failed = |source: io::Error| BindError::Socket {
-        path: path.to_owned(),
-        source,
-    };
     let bound = || -> io::Result<(UnixListener, SocketFile)> {
         if let Some(directory) = path.parent() {
             fs::create_dir_all(directory)?;
@@ -88,15 +84,12 @@ pub(crate) fn listen(
         socket.listen(BACKLOG)?;
         Ok((UnixListener::from(socket), file))
     };
-    bound().map_err(failed)
+    bound().map_err(socket_error(path))
 }
 
 /// Deletes a socket that remained after a crash. Fails if a program still uses it.
 fn remove_stale(path: &Path) -> Result<(), BindError> {
-    let failed = |source| BindError::Socket {
-        path: path.to_owned(),
-        source,
-    };
+    let failed = socket_error(path);
     match fs::symlink_metadata(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         Err(error) => return Err(failed(error)),
@@ -115,6 +108,13 @@ fn remove_stale(path: &Path) -> Result<(), BindError> {
         Ok(_) => Err(BindError::Taken {
             path: path.to_owned(),
         }),
+    }
+}
+
+pub(crate) fn socket_error(path: &Path) -> impl Fn(io::Error) -> BindError {
+    |source| BindError::Socket {
+        path: path.to_owned(),
+        source,
     }
 }
 

@@ -64,14 +64,6 @@ pub(crate) struct Subscription {
     catch_ups: Arc<AtomicU64>,
 }
 
-/// The position at which an opened server stream begins.
-#[derive(Debug, Default)]
-pub(crate) struct StreamStart {
-    pub(crate) cursor: Index,
-    /// An event that was read to find the position and still has to be delivered.
-    pub(crate) first_event: Option<StreamEvent>,
-}
-
 impl Subscription {
     /// A subscription that reads the ring, which has every matching frame after `cursor`.
     pub(crate) fn shared(
@@ -93,21 +85,15 @@ impl Subscription {
         }
     }
 
-    /// A subscription that catches up over `stream`.
+    /// Makes a new subscription catch up over `stream` before it reads the ring.
     pub(crate) fn catching_up(
-        view: Arc<FilterView>,
-        servers: Servers,
-        request: StreamRequest,
+        mut self,
         stream: EventStream,
-        start: StreamStart,
-        catch_ups: Arc<AtomicU64>,
+        first_event: Option<StreamEvent>,
     ) -> Subscription {
-        let in_snapshot = request.from == From::Snapshot;
-        let mut subscription =
-            Subscription::shared(view, servers, request, start.cursor, catch_ups);
-        subscription.in_snapshot = in_snapshot;
-        subscription.catch_up_over(stream, start.first_event);
-        subscription
+        self.in_snapshot = self.request.from == From::Snapshot;
+        self.catch_up_over(stream, first_event);
+        self
     }
 
     fn catch_up_over(&mut self, stream: EventStream, first_event: Option<StreamEvent>) {
@@ -148,9 +134,7 @@ impl FollowStream for Subscription {
                     RingRead::Evicted => {}
                 }
                 drop(ring);
-                if let Err(end) = self.leave_ring() {
-                    return Poll::Ready(Err(end));
-                }
+                self.leave_ring()?;
                 continue;
             };
             match std::task::ready!(items.poll_recv(cx)) {

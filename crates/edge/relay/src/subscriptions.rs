@@ -14,7 +14,7 @@ use crate::servers::Servers;
 use crate::shared_streams::{
     FilterKey, SharedStreamCounts, SharedStreams, ViewError, canonical_topics,
 };
-use crate::subscription::{StreamStart, Subscription};
+use crate::subscription::Subscription;
 
 /// How long a new subscription waits for a server.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -29,6 +29,14 @@ pub(crate) struct Subscriptions {
     streams: SharedStreams,
     newest: Arc<AtomicU64>,
     catch_ups: Arc<AtomicU64>,
+}
+
+/// The position at which an opened server stream begins.
+#[derive(Debug, Default)]
+struct StreamStart {
+    cursor: Index,
+    /// An event that was read to find the position and still has to be delivered.
+    first_event: Option<StreamEvent>,
 }
 
 impl Subscriptions {
@@ -103,18 +111,14 @@ impl Subscriptions {
             timeline: None,
             strict: request.strict,
         };
-        let servers = self.servers.clone();
-        let catch_ups = Arc::clone(&self.catch_ups);
+        let subscribe = |request, cursor| {
+            let (servers, catch_ups) = (self.servers.clone(), Arc::clone(&self.catch_ups));
+            Subscription::shared(Arc::clone(&view), servers, request, cursor, catch_ups)
+        };
         if let Some(cursor) = ring_cursor {
             // A later catch-up stream has to be of the same timeline.
             stream_request.timeline = self.streams.timeline();
-            return Ok(Subscription::shared(
-                view,
-                servers,
-                stream_request,
-                cursor,
-                catch_ups,
-            ));
+            return Ok(subscribe(stream_request, cursor));
         }
         stream_request.from = match request.from {
             FollowStart::Backlog => From::Backlog,
@@ -140,23 +144,10 @@ impl Subscriptions {
                 return Err(self.servers.unavailable());
             }
             if start.first_event.is_none() && view.ring.lock().can_continue_from(start.cursor) {
-                return Ok(Subscription::shared(
-                    view,
-                    servers,
-                    stream_request,
-                    start.cursor,
-                    catch_ups,
-                ));
+                return Ok(subscribe(stream_request, start.cursor));
             }
         }
-        Ok(Subscription::catching_up(
-            view,
-            servers,
-            stream_request,
-            stream,
-            start,
-            catch_ups,
-        ))
+        Ok(subscribe(stream_request, start.cursor).catching_up(stream, start.first_event))
     }
 
     /// Opens a server stream, and changes where it begins if the requested frame does not exist.

@@ -129,7 +129,7 @@ pub(crate) struct SpoolDirectory {
     _lock: File,
 }
 
-fn io_error(path: &Path) -> impl FnOnce(io::Error) -> SpoolError {
+pub(crate) fn io_error(path: &Path) -> impl FnOnce(io::Error) -> SpoolError {
     let path = path.to_owned();
     |source| SpoolError::Io { path, source }
 }

@@ -219,7 +219,7 @@ impl<C: ServerConnector> Forwarder<C> {
                 },
                 sent = &mut sending, if !is_all_sent => match sent {
                     Ok(()) => is_all_sent = true,
-                    Err(reason) => return EpochEnd::SpoolFailed(reason),
+                    Err(error) => return EpochEnd::SpoolFailed(error.to_string()),
                 },
             }
         }
@@ -232,13 +232,12 @@ impl<C: ServerConnector> Forwarder<C> {
         last: Option<u64>,
         sink: C::Sink,
         in_flight: &Mutex<VecDeque<Bytes>>,
-    ) -> Result<(), String> {
+    ) -> std::io::Result<()> {
         let last = last.unwrap_or(u64::MAX);
         let mut position = first;
         while position <= last {
             self.spool.wait_for_position_after(position - 1).await;
-            let lines = self.spool.read(position).await;
-            for line in lines.map_err(|error| error.to_string())? {
+            for line in self.spool.read(position).await? {
                 if position > last {
                     break;
                 }

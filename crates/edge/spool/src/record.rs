@@ -37,12 +37,8 @@ pub(crate) fn parse_file_header(bytes: &[u8]) -> Option<u64> {
     let header: &[u8; FILE_HEADER_BYTES] = bytes.first_chunk()?;
     let crc = u32::from_le_bytes(header[16..].try_into().ok()?);
     let is_valid = header[..8] == MAGIC[..] && crc32fast::hash(&header[..16]) == crc;
-    is_valid.then(|| {
-        u64::from_le_bytes([
-            header[8], header[9], header[10], header[11], header[12], header[13], header[14],
-            header[15],
-        ])
-    })
+    let first = u64::from_le_bytes(header[8..16].try_into().ok()?);
+    is_valid.then_some(first)
 }
 
 fn checksum(length: u32, line: &[u8]) -> u32 {

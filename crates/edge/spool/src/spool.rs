@@ -118,10 +118,7 @@ impl Spool {
                 "a crash damaged the end of the spool; removed it: none of its events had been acknowledged"
             );
         }
-        let location = sender::location_of(path).map_err(|source| SpoolError::Io {
-            path: path.to_owned(),
-            source,
-        })?;
+        let location = sender::location_of(path).map_err(directory::io_error(path))?;
         let mut sender = recovered.sender.clone().unwrap_or_else(|| Sender {
             id: tidings_platform::ulid().to_string(),
             location: location.clone(),
@@ -140,12 +137,7 @@ impl Spool {
                 tracing::warn!(%error, "cannot write the spool: rejecting events until there is space");
                 Some(error.to_string())
             }
-            Err(source) => {
-                return Err(SpoolError::Io {
-                    path: sender_path,
-                    source,
-                });
-            }
+            Err(source) => return Err(directory::io_error(&sender_path)(source)),
         };
         let unwritten_sender = write_error.is_some().then(|| sender.clone());
         let mut queue = Queue::new(&recovered, sender, config.bytes_max);

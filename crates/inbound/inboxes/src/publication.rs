@@ -74,14 +74,7 @@ impl<'a> Publication<'a> {
         for &at in &self.open {
             let (event, before) = (&self.events[at], group.len());
             if event.state.is_none() {
-                push_event(
-                    &Action::Publish,
-                    event,
-                    namespace,
-                    &mut group,
-                    stamper,
-                    limits,
-                )?;
+                group.publish(&[event.to_new_event(namespace)], stamper, limits)?;
             } else {
                 let name = AlertRecord::name(namespace, event);
                 // The decision depends on the outcome of this alert's previous event.

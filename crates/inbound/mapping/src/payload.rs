@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use tidings_event::{Severity, fields_of, push_json_string, push_minified};
 
-use crate::expression::{Budget, Problem, Scope, Value};
+use crate::expression::{Budget, Evaluated, Problem, Scope, Value};
 use crate::reduction::reduce;
 use crate::template::{Alternatives, optional};
 
@@ -70,7 +70,7 @@ pub(crate) struct Room {
 }
 
 impl PayloadTemplate {
-    pub(crate) fn evaluate<'a>(&'a self, scope: &mut Scope<'a>) -> Result<Value<'a>, Problem<'a>> {
+    pub(crate) fn evaluate<'a>(&'a self, scope: &mut Scope<'a>) -> Evaluated<'a, Value<'a>> {
         match self {
             PayloadTemplate::Value(alternatives) => alternatives.value(scope),
             PayloadTemplate::Fields(fields) => {
@@ -93,7 +93,7 @@ pub(crate) fn build<'a>(
     mut envelope: Envelope<'_>,
     room: Room,
     budget: &Budget,
-) -> Result<(Box<RawValue>, bool), Problem<'a>> {
+) -> Evaluated<'a, (Box<RawValue>, bool)> {
     let mut json = fields_json(content, severity.is_some(), budget)?;
     let mut tail = tail_json(severity, &envelope);
     let bytes_max = room.bytes.saturating_sub(tail.len());
@@ -157,7 +157,7 @@ fn fields_json<'a>(
     content: Value<'a>,
     has_severity: bool,
     budget: &Budget,
-) -> Result<Vec<u8>, Problem<'a>> {
+) -> Evaluated<'a, Vec<u8>> {
     let fields = match content {
         Value::Map(fields) => fields,
         Value::Text(_) => {

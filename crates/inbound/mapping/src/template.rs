@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::expression::{Compiler, ExpressionError, Node, Problem, Scope, Value};
+use crate::expression::{Compiler, Evaluated, ExpressionError, Node, Problem, Scope, Value};
 
 /// A text with expressions between `{{` and `}}`. It is incomplete if one of them is missing, null or an empty string.
 #[derive(Clone, Debug)]
@@ -55,7 +55,7 @@ impl Template {
     }
 
     /// A template that is one expression has its value, of any type. Others are strings.
-    pub(crate) fn evaluate<'a>(&'a self, scope: &mut Scope<'a>) -> Result<Value<'a>, Problem<'a>> {
+    pub(crate) fn evaluate<'a>(&'a self, scope: &mut Scope<'a>) -> Evaluated<'a, Value<'a>> {
         if let [part] = &*self.0 {
             return part.evaluate(scope);
         }
@@ -68,7 +68,7 @@ impl Template {
 }
 
 impl Part {
-    fn evaluate<'a>(&'a self, scope: &mut Scope<'a>) -> Result<Value<'a>, Problem<'a>> {
+    fn evaluate<'a>(&'a self, scope: &mut Scope<'a>) -> Evaluated<'a, Value<'a>> {
         match self {
             Part::Text(text) => {
                 scope.budget.copy(text.len())?;
@@ -92,8 +92,8 @@ impl Alternatives {
     pub(crate) fn find<'a, T>(
         &'a self,
         scope: &mut Scope<'a>,
-        accept: impl Fn(Value<'a>, &Scope<'a>) -> Result<Option<T>, Problem<'a>>,
-    ) -> Result<T, Problem<'a>> {
+        accept: impl Fn(Value<'a>, &Scope<'a>) -> Evaluated<'a, Option<T>>,
+    ) -> Evaluated<'a, T> {
         let mut missing = None;
         for template in &self.0 {
             match template
@@ -113,18 +113,18 @@ impl Alternatives {
     pub(crate) fn find_text<'a, T>(
         &'a self,
         scope: &mut Scope<'a>,
-        accept: impl Fn(Cow<'a, str>) -> Result<Option<T>, Problem<'a>>,
-    ) -> Result<T, Problem<'a>> {
+        accept: impl Fn(Cow<'a, str>) -> Evaluated<'a, Option<T>>,
+    ) -> Evaluated<'a, T> {
         self.find(scope, |value, scope| {
             accept(value.into_text(&scope.budget)?)
         })
     }
 
-    pub(crate) fn value<'a>(&'a self, scope: &mut Scope<'a>) -> Result<Value<'a>, Problem<'a>> {
+    pub(crate) fn value<'a>(&'a self, scope: &mut Scope<'a>) -> Evaluated<'a, Value<'a>> {
         self.find(scope, |value, _| Ok(Some(value)))
     }
 
-    pub(crate) fn text<'a>(&'a self, scope: &mut Scope<'a>) -> Result<Cow<'a, str>, Problem<'a>> {
+    pub(crate) fn text<'a>(&'a self, scope: &mut Scope<'a>) -> Evaluated<'a, Cow<'a, str>> {
         self.find_text(scope, |text| Ok(Some(text)))
     }
 }
@@ -136,7 +136,7 @@ pub(crate) fn bind<'a>(variables: &'a [Alternatives], scope: &mut Scope<'a>) {
 }
 
 /// `None` instead of a missing value.
-pub(crate) fn optional<T>(result: Result<T, Problem<'_>>) -> Result<Option<T>, Problem<'_>> {
+pub(crate) fn optional<T>(result: Evaluated<'_, T>) -> Evaluated<'_, Option<T>> {
     match result {
         Err(Problem::Missing(_)) => Ok(None),
         result => result.map(Some),

@@ -23,6 +23,9 @@ pub(crate) enum Problem<'a> {
     TooCostly,
 }
 
+/// The result of an expression, or of a part of its evaluation.
+pub(crate) type Evaluated<'a, T> = Result<T, Problem<'a>>;
+
 /// The steps that remain.
 pub(crate) struct Budget(Cell<usize>);
 
@@ -33,7 +36,7 @@ impl Default for Budget {
 }
 
 impl Budget {
-    pub(crate) fn spend(&self, steps: usize) -> Result<(), Problem<'static>> {
+    pub(crate) fn spend(&self, steps: usize) -> Evaluated<'static, ()> {
         let rest = self.0.get().saturating_sub(steps);
         self.0.set(rest);
         if rest == 0 {
@@ -42,15 +45,15 @@ impl Budget {
         Ok(())
     }
 
-    pub(crate) fn copy(&self, bytes: usize) -> Result<(), Problem<'static>> {
+    pub(crate) fn copy(&self, bytes: usize) -> Evaluated<'static, ()> {
         self.spend(1 + bytes / COPIED_BYTES_PER_STEP)
     }
 
-    pub(crate) fn skip(&self, bytes: usize) -> Result<(), Problem<'static>> {
+    pub(crate) fn skip(&self, bytes: usize) -> Evaluated<'static, ()> {
         self.spend(bytes / SKIPPED_BYTES_PER_STEP)
     }
 
-    pub(crate) fn add_members(&self, count: usize) -> Result<(), Problem<'static>> {
+    pub(crate) fn add_members(&self, count: usize) -> Evaluated<'static, ()> {
         self.spend(count.saturating_mul(MEMBER_STEPS))
     }
 }

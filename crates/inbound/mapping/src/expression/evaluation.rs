@@ -2,23 +2,21 @@
 
 use std::borrow::Cow;
 
-use super::budget::{Budget, Problem};
+use super::budget::{Budget, Evaluated, Problem};
 use super::function::part_of;
 use super::node::{LoopKind, Node, Operator};
 use super::value::Value;
-
-type Evaluated<'a> = Result<Value<'a>, Problem<'a>>;
 
 /// The variables and the budget for one body.
 #[derive(Default)]
 pub(crate) struct Scope<'a> {
     /// In the order of the compiler's names. A variable without a value fails only where it is used.
-    pub(crate) variables: Vec<Evaluated<'a>>,
+    pub(crate) variables: Vec<Evaluated<'a, Value<'a>>>,
     pub(crate) budget: Budget,
 }
 
 impl<'a> Scope<'a> {
-    pub(crate) fn evaluate(&mut self, node: &'a Node) -> Evaluated<'a> {
+    pub(crate) fn evaluate(&mut self, node: &'a Node) -> Evaluated<'a, Value<'a>> {
         self.budget.spend(1)?;
         let value = self.value_of(node)?;
         // This pays for the operation that uses the text.
@@ -28,7 +26,7 @@ impl<'a> Scope<'a> {
         Ok(value)
     }
 
-    pub(crate) fn condition(&mut self, node: &'a Node) -> Result<bool, Problem<'a>> {
+    pub(crate) fn condition(&mut self, node: &'a Node) -> Evaluated<'a, bool> {
         match self.operand(node)? {
             Value::Bool(value) => Ok(value),
             other => Err(invalid("a condition must be true or false, not", &other)),
@@ -36,14 +34,14 @@ impl<'a> Scope<'a> {
     }
 
     /// Like `evaluate`, but a field that is null counts as missing, since senders use both for the same.
-    pub(crate) fn operand(&mut self, node: &'a Node) -> Evaluated<'a> {
+    pub(crate) fn operand(&mut self, node: &'a Node) -> Evaluated<'a, Value<'a>> {
         match (self.evaluate(node)?, node) {
             (Value::Null, Node::Member { path, .. }) => Err(Problem::Missing(path)),
             (value, _) => Ok(value),
         }
     }
 
-    fn value_of(&mut self, node: &'a Node) -> Evaluated<'a> {
+    fn value_of(&mut self, node: &'a Node) -> Evaluated<'a, Value<'a>> {
         Ok(match node {
             Node::Null => Value::Null,
             Node::Bool(value) => Value::Bool(*value),
@@ -104,7 +102,7 @@ impl<'a> Scope<'a> {
         })
     }
 
-    fn member(&mut self, of: &'a Node, at: &'a Node) -> Result<Option<Value<'a>>, Problem<'a>> {
+    fn member(&mut self, of: &'a Node, at: &'a Node) -> Evaluated<'a, Option<Value<'a>>> {
         Ok(match (self.operand(of)?, self.operand(at)?) {
             (Value::Map(fields), Value::Text(name)) => fields.field(&name, &self.budget)?.cloned(),
             (Value::List(items), Value::Int(at)) => {
@@ -116,7 +114,7 @@ impl<'a> Scope<'a> {
         })
     }
 
-    fn map(&mut self, fields: &'a [[Node; 2]]) -> Evaluated<'a> {
+    fn map(&mut self, fields: &'a [[Node; 2]]) -> Evaluated<'a, Value<'a>> {
         self.budget.add_members(fields.len())?;
         let fields = fields
             .iter()
@@ -128,7 +126,7 @@ impl<'a> Scope<'a> {
     }
 
     /// The text for a pattern, whose slowest search takes about a step for each byte.
-    fn searched(&mut self, node: &'a Node) -> Result<Cow<'a, str>, Problem<'a>> {
+    fn searched(&mut self, node: &'a Node) -> Evaluated<'a, Cow<'a, str>> {
         match self.operand(node)? {
             Value::Text(text) => {
                 self.budget.spend(text.len())?;
@@ -138,7 +136,11 @@ impl<'a> Scope<'a> {
         }
     }
 
-    fn binary(&mut self, operator: Operator, [left, right]: &'a [Node; 2]) -> Evaluated<'a> {
+    fn binary(
+        &mut self,
+        operator: Operator,
+        [left, right]: &'a [Node; 2],
+    ) -> Evaluated<'a, Value<'a>> {
         let (left, right) = match operator {
             Operator::Equality(_) => (self.evaluate(left)?, self.evaluate(right)?),
             Operator::In => (self.evaluate(left)?, self.operand(right)?),
@@ -196,7 +198,7 @@ impl<'a> Scope<'a> {
         range: &'a Node,
         condition: Option<&'a Node>,
         result: Option<&'a Node>,
-    ) -> Evaluated<'a> {
+    ) -> Evaluated<'a, Value<'a>> {
         let (members, is_map) = match self.operand(range)? {
             Value::List(items) => (items, false),
             Value::Map(fields) => (fields, true),
@@ -239,7 +241,7 @@ impl<'a> Scope<'a> {
 }
 
 /// A copy of an item, charged to the budget.
-fn copied<'a>(value: &Value<'a>, budget: &Budget) -> Evaluated<'a> {
+fn copied<'a>(value: &Value<'a>, budget: &Budget) -> Evaluated<'a, Value<'a>> {
     budget.add_members(1)?;
     if let Value::Text(text) = value {
         budget.copy(text.len())?;

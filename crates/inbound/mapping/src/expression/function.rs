@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::ops::RangeInclusive;
 
-use super::budget::{Budget, Problem};
+use super::budget::{Budget, Evaluated, Problem};
 use super::value::Value;
 use crate::text::{camel_case, digest, end_of_chars};
 
@@ -91,7 +91,7 @@ impl Function {
         self,
         arguments: &[Value<'a>],
         budget: &Budget,
-    ) -> Result<Value<'a>, Problem<'a>> {
+    ) -> Evaluated<'a, Value<'a>> {
         use Value::{Bool, Double, Int, List, Map, Text};
         let offset =
             |text: &str, chars: i64| end_of_chars(text, usize::try_from(chars).unwrap_or(0));

@@ -15,7 +15,7 @@ mod tests;
 mod value;
 
 pub use budget::STEPS_MAX;
-pub(crate) use budget::{Budget, Problem};
+pub(crate) use budget::{Budget, Evaluated, Problem};
 pub(crate) use compiler::{Compiler, with_parser_stack};
 pub use error::{EXPRESSION_BYTES_MAX, ExpressionError};
 pub(crate) use evaluation::Scope;

@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use tidings_event::{fields_of, items_of, push_json_string, string_of};
 
-use super::budget::{Budget, Problem};
+use super::budget::{Budget, Evaluated, Problem};
 
 /// Maximum nesting of values that are compared or written.
 const DEPTH_MAX: usize = 128;
@@ -46,16 +46,11 @@ impl<'a> Member<'a> {
     }
 
     /// Appends the value. Text of the body is copied unchanged.
-    pub(crate) fn push_json(&self, out: &mut Vec<u8>, budget: &Budget) -> Result<(), Problem<'a>> {
+    pub(crate) fn push_json(&self, out: &mut Vec<u8>, budget: &Budget) -> Evaluated<'a, ()> {
         self.push_nested(out, budget, 0)
     }
 
-    fn push_nested(
-        &self,
-        out: &mut Vec<u8>,
-        budget: &Budget,
-        depth: usize,
-    ) -> Result<(), Problem<'a>> {
+    fn push_nested(&self, out: &mut Vec<u8>, budget: &Budget, depth: usize) -> Evaluated<'a, ()> {
         if self.json.is_empty() {
             return self.value().push_nested(out, budget, depth);
         }
@@ -83,7 +78,7 @@ impl<'a> Members<'a> {
         self.json.len()
     }
 
-    pub(crate) fn all(&self, budget: &Budget) -> Result<&[Member<'a>], Problem<'a>> {
+    pub(crate) fn all(&self, budget: &Budget) -> Evaluated<'a, &[Member<'a>]> {
         if let Some(members) = self.split.get() {
             return Ok(members);
         }
@@ -103,11 +98,7 @@ impl<'a> Members<'a> {
     }
 
     /// The value of a field. Of several with this name, it is the last, as for JSON decoders.
-    pub(crate) fn field(
-        &self,
-        name: &str,
-        budget: &Budget,
-    ) -> Result<Option<&Value<'a>>, Problem<'a>> {
+    pub(crate) fn field(&self, name: &str, budget: &Budget) -> Evaluated<'a, Option<&Value<'a>>> {
         let members = self.all(budget)?;
         budget.spend(members.len() / 8)?;
         let found = members.iter().rev().find(|member| member.name == name);
@@ -164,7 +155,7 @@ impl<'a> Value<'a> {
     }
 
     /// A string itself, and the JSON of any other value.
-    pub(crate) fn into_text(self, budget: &Budget) -> Result<Cow<'a, str>, Problem<'a>> {
+    pub(crate) fn into_text(self, budget: &Budget) -> Evaluated<'a, Cow<'a, str>> {
         if let Value::Text(text) = self {
             return Ok(text);
         }
@@ -173,16 +164,11 @@ impl<'a> Value<'a> {
         Ok(String::from_utf8_lossy(&json).into_owned().into())
     }
 
-    pub(crate) fn push_json(&self, out: &mut Vec<u8>, budget: &Budget) -> Result<(), Problem<'a>> {
+    pub(crate) fn push_json(&self, out: &mut Vec<u8>, budget: &Budget) -> Evaluated<'a, ()> {
         self.push_nested(out, budget, 0)
     }
 
-    fn push_nested(
-        &self,
-        out: &mut Vec<u8>,
-        budget: &Budget,
-        depth: usize,
-    ) -> Result<(), Problem<'a>> {
+    fn push_nested(&self, out: &mut Vec<u8>, budget: &Budget, depth: usize) -> Evaluated<'a, ()> {
         check_depth(depth)?;
         let mut push = |json: &str| {
             budget.copy(json.len())?;
@@ -236,7 +222,7 @@ impl<'a> Value<'a> {
         }
     }
 
-    pub(crate) fn equals(&self, other: &Value<'a>, budget: &Budget) -> Result<bool, Problem<'a>> {
+    pub(crate) fn equals(&self, other: &Value<'a>, budget: &Budget) -> Evaluated<'a, bool> {
         self.equals_nested(other, budget, 0)
     }
 
@@ -245,7 +231,7 @@ impl<'a> Value<'a> {
         other: &Value<'a>,
         budget: &Budget,
         depth: usize,
-    ) -> Result<bool, Problem<'a>> {
+    ) -> Evaluated<'a, bool> {
         check_depth(depth)?;
         budget.spend(1)?;
         match (self, other) {
@@ -276,7 +262,7 @@ impl<'a> Value<'a> {
     }
 }
 
-fn check_depth(depth: usize) -> Result<(), Problem<'static>> {
+fn check_depth(depth: usize) -> Evaluated<'static, ()> {
     if depth > DEPTH_MAX {
         let cause = format!("a value is nested more than {DEPTH_MAX} levels deep");
         return Err(Problem::Invalid(cause));

@@ -7,7 +7,7 @@ use tidings_event::{Limits, Severity, Timestamp};
 
 use super::compiled::{Rule, StateRule};
 use crate::error::MapError;
-use crate::expression::{Problem, Scope, Value};
+use crate::expression::{Evaluated, Problem, Scope, Value};
 use crate::mapped_event::{Delivery, MappedEvent, StateChange};
 use crate::payload::{self, Envelope, Phase, Room};
 use crate::sender_time::{FORMATS, parse_time};
@@ -26,7 +26,7 @@ const LEVEL_BYTES_MAX: usize = 128;
 const EVENT_HEAD_BYTES: usize = 1_024;
 
 /// Names the field in an error.
-fn field<T>(name: &str, result: Result<T, Problem<'_>>) -> Result<T, MapError> {
+fn field<T>(name: &str, result: Evaluated<'_, T>) -> Result<T, MapError> {
     result.map_err(|problem| MapError::of_field(name, problem))
 }
 
@@ -167,7 +167,7 @@ impl Rule {
         scope: &mut Scope<'a>,
         key: &str,
         limits: &Limits,
-    ) -> Result<Vec<String>, Problem<'a>> {
+    ) -> Evaluated<'a, Vec<String>> {
         let texts = texts_of(&self.filter_keys, scope, limits.filter_keys)?.into_iter();
         let others = texts.filter(|text| text != key);
         Ok(others
@@ -192,7 +192,7 @@ impl StateRule {
 fn text_if_given<'a>(
     given: &'a Alternatives,
     scope: &mut Scope<'a>,
-) -> Result<Option<Cow<'a, str>>, Problem<'a>> {
+) -> Evaluated<'a, Option<Cow<'a, str>>> {
     (!given.0.is_empty()).then(|| given.text(scope)).transpose()
 }
 
@@ -201,7 +201,7 @@ fn texts_of<'a>(
     templates: &'a [Alternatives],
     scope: &mut Scope<'a>,
     count_max: usize,
-) -> Result<Vec<Cow<'a, str>>, Problem<'a>> {
+) -> Evaluated<'a, Vec<Cow<'a, str>>> {
     let mut texts = Vec::with_capacity(templates.len());
     for template in templates {
         let values = match optional(template.value(scope))? {
@@ -225,7 +225,7 @@ fn texts_of<'a>(
 fn time_of<'a>(
     templates: &'a Alternatives,
     scope: &mut Scope<'a>,
-) -> Result<Option<Timestamp>, Problem<'a>> {
+) -> Evaluated<'a, Option<Timestamp>> {
     optional(templates.find_text(scope, |text| match parse_time(&text) {
         // Senders write an unset time as 0, or as the year 1.
         Some(time) => Ok((time.as_unix_micros() > 0).then_some(time)),

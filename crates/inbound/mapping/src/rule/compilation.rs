@@ -54,19 +54,15 @@ impl FieldCompiler {
     pub(crate) fn rule(&mut self, number: usize, file: &RuleFile) -> Result<Rule, MappingError> {
         self.place = format!("event {number}, ");
         let outer_variables = self.compiler.variables.len();
-        let condition = file
-            .r#if
-            .as_ref()
-            .map(|it| self.expression("if", it))
-            .transpose()?;
-        let each = file
-            .each
-            .as_ref()
-            .map(|it| self.expression("each", it))
-            .transpose()?;
-        self.compiler
-            .variables
-            .extend(each.as_ref().map(|_| "item".to_owned()));
+        let mut optional = |field, text: &Option<String>| {
+            text.as_ref()
+                .map(|it| self.expression(field, it))
+                .transpose()
+        };
+        let (condition, each) = (optional("if", &file.r#if)?, optional("each", &file.each)?);
+        if each.is_some() {
+            self.compiler.variables.push("item".to_owned());
+        }
         let rule = Rule {
             condition,
             continues: file.r#continue == Some(true),
