@@ -13,6 +13,8 @@ use ring::hmac;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
+use crate::access::token_parts::split;
+
 /// Allowed difference between the clocks of an application and a server, in seconds.
 const CLOCK_SKEW_S: f64 = 60.0;
 /// Maximum lifetime of a token, in seconds. The example in Gluster's design has five minutes.
@@ -83,22 +85,18 @@ impl AppRejection {
 impl<'a> AppToken<'a> {
     /// Parses a token; `None` if the text is not one.
     pub(crate) fn parse(text: &'a [u8]) -> Option<AppToken<'a>> {
-        let text = std::str::from_utf8(text).ok()?;
         if text.len() > TOKEN_BYTES_MAX {
             return None;
         }
-        let (signed, signature) = text.rsplit_once('.')?;
-        let (header, claims) = signed.split_once('.')?;
-        let decode = |part: &str| URL_SAFE_NO_PAD.decode(part).ok();
-        let header: Header = serde_json::from_slice(&decode(header)?).ok()?;
+        let (signed, signature, header, claims) = split::<Header, _>(text)?;
         // The token must not choose the algorithm that verifies it.
         if header.alg != "HS256" {
             return None;
         }
         Some(AppToken {
             signed,
-            signature: decode(signature)?,
-            claims: serde_json::from_slice(&decode(claims)?).ok()?,
+            signature: URL_SAFE_NO_PAD.decode(signature).ok()?,
+            claims,
         })
     }
 
@@ -130,11 +128,8 @@ impl<'a> AppToken<'a> {
 
     /// Verifies that the token is for this request.
     pub(crate) fn verify_request(&self, parts: &Parts, body: &[u8]) -> Result<(), AppRejection> {
-        match self
-            .claims
-            .qsh
-            .eq_ignore_ascii_case(&request_hash(parts, body))
-        {
+        let hash = request_hash(parts, body);
+        match self.claims.qsh.eq_ignore_ascii_case(&hash) {
             true => Ok(()),
             false => Err(AppRejection::OtherRequest),
         }

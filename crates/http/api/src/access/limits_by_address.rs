@@ -35,11 +35,14 @@ const REMOVAL_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the same client is logged.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
+const REQUESTS_SETTING: &str = "http.requests_per_second_max";
+const BYTES_SETTING: &str = "http.request_bytes_per_second_max";
+
 /// Counts what each client uses.
 #[derive(Debug, Default)]
 pub(crate) struct LimitsByAddress {
-    connections: OpenCounts,
-    streams: OpenCounts,
+    connections: Arc<OpenCounts>,
+    streams: Arc<OpenCounts>,
     callers: Mutex<Callers>,
     /// Requests that were rejected because their caller sent too many, or too many bytes.
     pub(crate) requests_rejected: Counter,
@@ -73,32 +76,9 @@ struct Open {
 /// One of the connections or streams that a client may open. Dropping it makes room for another one.
 #[derive(Debug)]
 pub(crate) struct ClientSlot {
-    limits: Arc<LimitsByAddress>,
-    counts: fn(&LimitsByAddress) -> &OpenCounts,
+    counts: Arc<OpenCounts>,
     client: Caller,
 }
-
-/// A limit of connections or streams.
-struct OpenLimit {
-    counts: fn(&LimitsByAddress) -> &OpenCounts,
-    what: &'static str,
-    code: ErrorCode,
-    setting: &'static str,
-}
-
-const CONNECTIONS: OpenLimit = OpenLimit {
-    counts: |limits| &limits.connections,
-    what: "connections",
-    code: ErrorCode::TooManyConnections,
-    setting: "http.connections_per_address_max",
-};
-
-const STREAMS: OpenLimit = OpenLimit {
-    counts: |limits| &limits.streams,
-    what: "streams",
-    code: ErrorCode::TooManyStreams,
-    setting: "stream.streams_per_client_max",
-};
 
 #[derive(Debug, Default)]
 struct Callers {
@@ -130,11 +110,7 @@ impl LimitsByAddress {
     ///
     /// # Errors
     /// If the address has as many connections as `http.connections_per_address_max` allows.
-    pub(crate) fn connect(
-        self: &Arc<LimitsByAddress>,
-        peer: PeerAddress,
-        config: &HttpConfig,
-    ) -> ApiResult<ClientSlot> {
+    pub(crate) fn connect(&self, peer: PeerAddress, config: &HttpConfig) -> ApiResult<ClientSlot> {
         let client = Caller::Address(peer.limited());
         let share = config.connections_per_address_max;
         // A trusted proxy has the connections of all its clients, whose requests are counted instead.
@@ -142,7 +118,12 @@ impl LimitsByAddress {
             true => usize::MAX,
             false => share.of(config.connections_max, client.is_loopback()),
         };
-        self.open(&CONNECTIONS, client, max)
+        let (code, setting) = (
+            ErrorCode::TooManyConnections,
+            "http.connections_per_address_max",
+        );
+        self.connections
+            .open(client, max, "connections", setting, code)
     }
 
     /// Counts a new event stream.
@@ -150,47 +131,15 @@ impl LimitsByAddress {
     /// # Errors
     /// If the client has as many streams as `stream.streams_per_client_max` allows.
     pub(crate) fn open_stream(
-        self: &Arc<LimitsByAddress>,
+        &self,
         client: Caller,
         config: &StreamConfig,
     ) -> ApiResult<ClientSlot> {
         let all = usize::try_from(config.streams_max).unwrap_or(usize::MAX);
         let share = config.streams_per_client_max;
         let max = share.of(all, client.is_loopback());
-        self.open(&STREAMS, client, max)
-    }
-
-    fn open(
-        self: &Arc<LimitsByAddress>,
-        limit: &OpenLimit,
-        client: Caller,
-        max: usize,
-    ) -> ApiResult<ClientSlot> {
-        let (counts, what, setting) = (limit.counts, limit.what, limit.setting);
-        let mut by_client = counts(self).by_client.lock();
-        let open = by_client.entry(client.clone()).or_default();
-        if open.count < max {
-            open.count += 1;
-            let limits = Arc::clone(self);
-            return Ok(ClientSlot {
-                limits,
-                counts,
-                client,
-            });
-        }
-        counts(self).rejected.increment();
-        if is_due(&mut open.logged, Instant::now()) {
-            warn!(
-                ?client,
-                "rejecting {what}: this client has {max}, the limit of {setting}"
-            );
-        }
-        Err(ApiError::unavailable(
-            limit.code.clone(),
-            format!(
-                "you have {max} open {what}, which is the limit: close some, or raise {setting}"
-            ),
-        ))
+        let (code, setting) = (ErrorCode::TooManyStreams, "stream.streams_per_client_max");
+        self.streams.open(client, max, "streams", setting, code)
     }
 
     /// Connections that were rejected because their address had too many.
@@ -213,26 +162,14 @@ impl LimitsByAddress {
     /// # Errors
     /// If the caller sends more than `http.requests_per_second_max` or `http.request_bytes_per_second_max` allows.
     pub(crate) fn admit(&self, caller: &Caller, config: &HttpConfig) -> ApiResult<()> {
-        let (requests_max, bytes_max) = (
-            config.requests_per_second_max,
-            config.request_bytes_per_second_max,
-        );
+        let requests_max = config.requests_per_second_max;
+        let bytes_max = config.request_bytes_per_second_max;
         let now = Instant::now();
         let mut callers = self.callers.lock();
         let rates = callers.rates(caller, now);
         let limits = [
-            (
-                requests_max,
-                rates.requests,
-                "requests",
-                "http.requests_per_second_max",
-            ),
-            (
-                bytes_max,
-                rates.bytes,
-                "bytes",
-                "http.request_bytes_per_second_max",
-            ),
+            (requests_max, rates.requests, "requests", REQUESTS_SETTING),
+            (bytes_max, rates.bytes, "bytes", BYTES_SETTING),
         ];
         for (max, limiter, unit, setting) in limits {
             let Some(max) = max else {
@@ -281,6 +218,37 @@ impl LimitsByAddress {
     }
 }
 
+impl OpenCounts {
+    /// Counts one more of `what`, unless the client has `max` of them. Then the error has `code` and names the `setting`.
+    fn open(
+        self: &Arc<Self>,
+        client: Caller,
+        max: usize,
+        what: &str,
+        setting: &str,
+        code: ErrorCode,
+    ) -> ApiResult<ClientSlot> {
+        let mut by_client = self.by_client.lock();
+        let open = by_client.entry(client.clone()).or_default();
+        if open.count < max {
+            open.count += 1;
+            let counts = Arc::clone(self);
+            return Ok(ClientSlot { counts, client });
+        }
+        self.rejected.increment();
+        if is_due(&mut open.logged, Instant::now()) {
+            warn!(
+                ?client,
+                "rejecting {what}: this client has {max}, the limit of {setting}"
+            );
+        }
+        let message = format!(
+            "you have {max} open {what}, which is the limit: close some, or raise {setting}"
+        );
+        Err(ApiError::unavailable(code, message))
+    }
+}
+
 /// Whether to log something that was logged at `logged`.
 fn is_due(logged: &mut Option<Instant>, now: Instant) -> bool {
     let is_due = logged.is_none_or(|logged| now - logged >= LOG_INTERVAL);
@@ -292,7 +260,7 @@ fn is_due(logged: &mut Option<Instant>, now: Instant) -> bool {
 
 impl Drop for ClientSlot {
     fn drop(&mut self) {
-        let mut by_client = (self.counts)(&self.limits).by_client.lock();
+        let mut by_client = self.counts.by_client.lock();
         if let Some(open) = by_client.get_mut(&self.client) {
             open.count -= 1;
             if open.count == 0 {

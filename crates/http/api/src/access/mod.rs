@@ -14,4 +14,5 @@ pub(crate) mod own_page;
 pub(crate) mod refusal_log;
 pub(crate) mod relay_applications;
 pub(crate) mod relay_callers;
+mod token_parts;
 pub(crate) mod wrong_tokens;

@@ -6,12 +6,6 @@ use http::{HeaderMap, header};
 /// clients send a wrong one unless configured otherwise.
 pub(crate) fn media_type(headers: &HeaderMap) -> Option<String> {
     let value = headers.get(header::CONTENT_TYPE)?.to_str().ok()?;
-    Some(
-        value
-            .split(';')
-            .next()
-            .unwrap_or_default()
-            .trim()
-            .to_ascii_lowercase(),
-    )
+    let without_parameters = value.split(';').next()?;
+    Some(without_parameters.trim().to_ascii_lowercase())
 }

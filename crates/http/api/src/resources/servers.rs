@@ -85,20 +85,16 @@ fn check_name(name: String) -> ApiResult<String> {
 }
 
 async fn change(app: &ServerApp, change: ServerChange) -> ApiResult {
-    app.timeline
-        .change_servers(change.clone())
-        .await
-        .map_err(|failure| match failure {
-            ServerChangeFailure::Rejected(message) => {
-                ApiError::new(ErrorCode::ServersRefused, message)
-            }
-            ServerChangeFailure::NoLeader(message) => {
-                ApiError::unavailable(ErrorCode::NoLeader, message)
-            }
-            ServerChangeFailure::Unfinished(message) => {
-                ApiError::unavailable(ErrorCode::ChangeUnfinished, message)
-            }
-        })?;
+    let changed = app.timeline.change_servers(change.clone()).await;
+    changed.map_err(|failure| match failure {
+        ServerChangeFailure::Rejected(message) => ApiError::new(ErrorCode::ServersRefused, message),
+        ServerChangeFailure::NoLeader(message) => {
+            ApiError::unavailable(ErrorCode::NoLeader, message)
+        }
+        ServerChangeFailure::Unfinished(message) => {
+            ApiError::unavailable(ErrorCode::ChangeUnfinished, message)
+        }
+    })?;
     info!(?change, "changed the servers");
     Ok(json_response(&ServerChangeResult {
         done: Done::default(),

@@ -2,14 +2,12 @@
 
 use std::str::FromStr as _;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::Algorithm;
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use tidings_event::Timestamp;
 
+use crate::access::token_parts::split;
 use crate::error::{ApiError, ApiResult, excerpt};
 
 /// How far the clock of an issuer may be ahead, in seconds. `exp` has no tolerance: access ends at that time.
@@ -41,9 +39,10 @@ impl<'a> Jwt<'a> {
     /// 403 if no issuer could make the token valid. The message has the reason, which the sender can read in the
     /// token anyway.
     pub(super) fn parse(text: &'a [u8], now: Timestamp) -> ApiResult<Option<Jwt<'a>>> {
-        let Some((signed, signature, header, claims)) = split(text) else {
+        let Some((signed, signature, header, claims)) = split::<Header, Map<_, _>>(text) else {
             return Ok(None);
         };
+        let claims = Value::Object(claims);
         let denied = ApiError::permission_denied_with;
         // Never HMAC, with which a public key would be the secret.
         let algorithm = Algorithm::from_str(&header.alg).ok();
@@ -87,21 +86,6 @@ impl<'a> Jwt<'a> {
             expires,
         }))
     }
-}
-
-fn split(text: &[u8]) -> Option<(&str, &str, Header, Value)> {
-    let (signed, signature) = std::str::from_utf8(text).ok()?.rsplit_once('.')?;
-    let (header, claims) = signed.split_once('.')?;
-    Some((
-        signed,
-        signature,
-        decode(header)?,
-        Value::Object(decode::<Map<String, Value>>(claims)?),
-    ))
-}
-
-fn decode<T: DeserializeOwned>(part: &str) -> Option<T> {
-    serde_json::from_slice(&URL_SAFE_NO_PAD.decode(part).ok()?).ok()
 }
 
 /// Times are in seconds since 1970, and may have a fraction.

@@ -33,10 +33,8 @@ enum Position {
 }
 
 pub(crate) async fn page(app: ServerApp, caller: Caller, query: QueryParameters) -> ApiResult {
-    let (before, after) = (
-        Position::parse(&query, "before")?,
-        Position::parse(&query, "after")?,
-    );
+    let before = Position::parse(&query, "before")?;
+    let after = Position::parse(&query, "after")?;
     if before.is_some() && after.is_some() {
         return Err(ApiError::new(
             ErrorCode::BeforeAndAfter,
@@ -65,11 +63,8 @@ pub(crate) async fn page(app: ServerApp, caller: Caller, query: QueryParameters)
         let Page { lines, searched } = past.page(&question, frames_max, limit)?;
         let notice = find_notice(past, &question, &searched, lines.is_empty(), limit)?;
         let mut json = begin_object(&searched, notice);
-        push_frames(
-            &mut json,
-            &lines,
-            has_summaries.then(|| question.filter.rules()),
-        );
+        let rules = has_summaries.then(|| question.filter.rules());
+        push_frames(&mut json, &lines, rules);
         Ok(json)
     });
     Ok(respond(&app, json.await?))

@@ -42,10 +42,8 @@ pub(crate) async fn last(
     query: QueryParameters,
 ) -> ApiResult {
     let view = read_state(&app, &query).await?;
-    let deliveries = app
-        .inboxes
-        .last
-        .list(&view, &find(&app, &caller, &name)?.stored);
+    let inbox = find(&app, &caller, &name)?;
+    let deliveries = app.inboxes.last.list(&view, &inbox.stored);
     Ok(json_response(&InboxDeliveries { deliveries }))
 }
 

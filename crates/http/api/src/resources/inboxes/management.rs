@@ -39,10 +39,8 @@ pub(crate) async fn list(
     headers: HeaderMap,
 ) -> ApiResult {
     let view = read_state(&app, &QueryParameters::parse(uri.query())).await?;
-    let (store, origin) = (
-        Arc::clone(store_of(&app)?),
-        inbox_origin(&app, &uri, &headers),
-    );
+    let store = Arc::clone(store_of(&app)?);
+    let origin = inbox_origin(&app, &uri, &headers);
     let work = Arc::clone(&app.inboxes.work);
     // Compiling the mappings of all inboxes takes too long for this thread.
     let listing = work.run(move || {
@@ -65,13 +63,10 @@ pub(crate) async fn get(
     headers: HeaderMap,
 ) -> ApiResult {
     let view = read_state(&app, &QueryParameters::parse(uri.query())).await?;
-    let (inbox, origin) = (
-        find(&app, &caller, &name)?,
-        inbox_origin(&app, &uri, &headers),
-    );
-    Ok(json_response(&describe_fully(
-        &app, &view, &inbox, &origin, None,
-    )))
+    let inbox = find(&app, &caller, &name)?;
+    let origin = inbox_origin(&app, &uri, &headers);
+    let described = describe_fully(&app, &view, &inbox, &origin, None);
+    Ok(json_response(&described))
 }
 
 /// `PUT /v1/inboxes/{name}`.

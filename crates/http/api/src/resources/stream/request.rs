@@ -81,15 +81,13 @@ impl StreamRequest {
         caller: &Caller,
     ) -> ApiResult<StreamRequest> {
         let config = &app.config.stream;
-        let index = match query.get("index") {
-            None => 0,
-            Some(text) => parse_int(text).map_err(|error| {
-                ApiError::new(
-                    ErrorCode::IndexInvalid,
-                    format!("Unable to parse index: {error}"),
-                )
-            })?,
-        };
+        let index = query
+            .get("index")
+            .map_or(Ok(0), parse_int)
+            .map_err(|error| {
+                let message = format!("Unable to parse index: {error}");
+                ApiError::new(ErrorCode::IndexInvalid, message)
+            })?;
         // Tidings' own clients always request progress, and Nomad's never do.
         if transport == Transport::Lines && query.first("progress").is_none() {
             check_nomad_topics(query)?;

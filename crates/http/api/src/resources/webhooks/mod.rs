@@ -5,6 +5,7 @@ pub(crate) mod metrics;
 use std::time::Duration;
 
 use axum::extract::{Path, Request};
+use serde::Serialize;
 use serde_json::json;
 use tidings_access::{Creator, Level, Right, Token};
 use tidings_api_types::webhooks::{
@@ -17,6 +18,7 @@ use tidings_delivery::{
     commands_to_register, commands_to_remove, commands_to_resend, commands_to_resolve_dead_letters,
     is_server_down,
 };
+use tidings_event::Index;
 use tidings_timeline::{CommandGroup, Outcome, Rejection, StateView};
 use tokio::time::{Instant, sleep};
 use tracing::info;
@@ -45,15 +47,9 @@ const TEST_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// `GET /v1/webhooks`.
 pub(crate) async fn list(app: ServerApp, caller: Caller, query: QueryParameters) -> ApiResult {
-    let list = ItemList {
-        property: "Webhooks",
-        others: Vec::new(),
-        find: Box::new(move |view, first| {
-            let webhook = first_visible(view, &caller, first)?;
-            let description = webhook.describe(view.index);
-            Some((webhook.webhook.name, json!(description)))
-        }),
-    };
+    let list = visible("Webhooks", caller, |webhook, newest| {
+        webhook.describe(newest)
+    });
     list.respond(app, &query).await
 }
 
@@ -65,9 +61,8 @@ pub(crate) async fn get(
     query: QueryParameters,
 ) -> ApiResult {
     let view = read_state(&app, &query).await?;
-    Ok(json_response(
-        &find(&view, &caller, name)?.describe(view.index),
-    ))
+    let webhook = find(&view, &caller, name)?;
+    Ok(json_response(&webhook.describe(view.index)))
 }
 
 /// `PUT /v1/webhooks/{name}`.
@@ -90,14 +85,8 @@ pub(crate) async fn put(
         let new_owner = new_owner(&view, &caller, change.owner.as_deref(), before.as_ref())?;
         // A URL was given, which takes longer to find.
         let name = before.map_or_else(|| name.clone(), |before| before.webhook.name);
-        let group = commands_to_register(
-            &view,
-            &name,
-            change.clone(),
-            new_owner,
-            new_only,
-            clock::now(),
-        )?;
+        let now = clock::now();
+        let group = commands_to_register(&view, &name, change.clone(), new_owner, new_only, now)?;
         let results = propose(&app, group).await?;
         if all_done(&results)? {
             let view = read_latest_state(&app).await?;
@@ -186,16 +175,9 @@ pub(crate) async fn deliveries(
     caller: Caller,
     query: QueryParameters,
 ) -> ApiResult {
-    let list = ItemList {
-        property: "Deliveries",
-        others: Vec::new(),
-        find: Box::new(move |view, first| {
-            let webhook = first_visible(view, &caller, first)?;
-            let now = clock::now();
-            let status = webhook.delivery_status(view.index, now);
-            Some((webhook.webhook.name, json!(status)))
-        }),
-    };
+    let list = visible("Deliveries", caller, |webhook, newest| {
+        webhook.delivery_status(newest, clock::now())
+    });
     list.respond(app, &query).await
 }
 
@@ -229,10 +211,8 @@ pub(crate) async fn attempt(
     query: QueryParameters,
 ) -> ApiResult {
     let view = read_state(&app, &query).await?;
-    let (log, id) = (
-        find(&view, &caller, name)?.attempts(&view),
-        attempt_id(&id)?,
-    );
+    let log = find(&view, &caller, name)?.attempts(&view);
+    let id = attempt_id(&id)?;
     let attempt = log.get(id).ok_or(RegisterError::NoAttempt { id })?;
     Ok(json_response(&describe_attempt(attempt, &view)))
 }
@@ -484,12 +464,25 @@ async fn run_test(
     Ok(results)
 }
 
-/// The first webhook that the caller may see, from this name on.
-fn first_visible(view: &StateView, caller: &Caller, first: &str) -> Option<RegisteredWebhook> {
-    let found = RegisteredWebhook::first_where(view, first, |webhook| {
-        caller.may_manage(webhook.creator.as_ref())
-    })?;
-    Some(shown_to(caller, found))
+/// The list of the webhooks that the caller may see. `describe` also gets the newest index.
+fn visible<T: Serialize + 'static>(
+    property: &'static str,
+    caller: Caller,
+    describe: fn(&RegisteredWebhook, Index) -> T,
+) -> ItemList {
+    let find = move |view: &StateView, first: &str| {
+        let found = RegisteredWebhook::first_where(view, first, |webhook| {
+            caller.may_manage(webhook.creator.as_ref())
+        })?;
+        let webhook = shown_to(&caller, found);
+        let item = json!(describe(&webhook, view.index));
+        Some((webhook.webhook.name, item))
+    };
+    ItemList {
+        property,
+        others: Vec::new(),
+        find: Box::new(find),
+    }
 }
 
 /// Hides the parts of URLs that can be secrets from callers that may not change webhooks.
