@@ -1,5 +1,11 @@
 //! `/v1/history`, its counts and rates, and the web page.
 
+mod archived_frames;
+mod chain;
+mod digests;
+mod explain;
+mod moments;
+
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 

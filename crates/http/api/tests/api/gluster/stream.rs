@@ -6,7 +6,7 @@ use tokio::time::timeout;
 use tokio_tungstenite::connect_async;
 use tokio_tungstenite::tungstenite::Message;
 
-use crate::gluster_rest::{listen, message};
+use crate::gluster::rest::{listen, message};
 use crate::support::{Server, TIMEOUT};
 
 /// A server with two GlusterFS events, each after another event.

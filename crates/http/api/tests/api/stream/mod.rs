@@ -1,3 +1,7 @@
+mod severity;
+mod sse;
+mod websocket;
+
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 

@@ -1,3 +1,8 @@
+mod gzip;
+mod limits;
+mod proxies;
+mod tls;
+
 use std::time::Duration;
 
 use http_body_util::{BodyExt, Empty};

@@ -1,0 +1,5 @@
+//! The routes and formats of GlusterFS.
+
+mod rest;
+mod settings;
+mod stream;
