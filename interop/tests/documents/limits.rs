@@ -38,6 +38,7 @@ counters core/counters EVENT_KINDS_MAX has {} combinations
 counters core/counters SEARCH_EVENTS_MAX the newest {} matching events
 counters core/counters GROUP_SEARCH_EVENTS_MAX or {} with `--by`
 counters core/counters CURRENT_FOR from the leader for {} leaves
+counters core/counters ARCHIVE_SEARCH_DAYS_MAX goes back {} days
 delivery delivery WEBHOOKS_MAX There can be {} webhooks
 delivery core/api-types LANES_MAX each with {} lanes
 delivery core/api-types BATCH_MAX batches of {} events
@@ -65,6 +66,9 @@ delivery delivery ROTATE_MIB_DEFAULT rotate-mib={}`
 delivery delivery KEEP_DEFAULT `keep={}`
 delivery delivery METADATA_AGE_MAX partitions are used within {},
 delivery delivery SYSTEM_CERTIFICATES_AGE_MAX new connections within {}.
+delivery delivery CODE_LINES_MAX up to {} lines of each stream
+delivery delivery/src/sinks/http RESPONSE_BYTES_MAX After {} of a response
+demo tidings/src/agents/agent EVENTS_MAX to {} events
 events-socket edge/events-socket CONNECTIONS_MAX accepts {} connections
 events-socket edge/events-socket WRITE_TIMEOUT disconnects after {}.
 events-socket edge/events-socket HOLD_MAX_DEFAULT After {} it responds
@@ -142,8 +146,11 @@ relays core/timeline PUBLISHER_EXPIRY_DAYS after more than {} days
 severity core/event RULE_BYTES_MAX a type can have {},
 links core/event ADDRESS_BYTES_MAX address can have {}.
 http-api core/history EARLIER_EVENTS_MAX of which {} may be before
+http-api core/history/src/explain EVENTS_MAX at most {} events, of which
+page core/history SPANS_MAX newest {} spans
 severity core/event RELATIONS_MAX belongs to, up to {};
 severity core/event NAMES_MAX {} names in their paths
+severity core/event/src/summary DEPTH_MAX and {} levels of
 severity core/event TEXT_CHARS_MAX cut after {} characters
 severity core/event ITEMS_MAX after {} items";
 
