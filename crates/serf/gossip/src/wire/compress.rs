@@ -5,7 +5,7 @@ use weezl::BitOrder;
 use weezl::LzwStatus;
 use weezl::decode::Configuration;
 
-use super::WireError;
+use super::error::{WireError, check_length};
 use super::message::kind;
 use super::msgpack::{Reader, Writer};
 
@@ -30,13 +30,7 @@ pub(super) fn compress(message: &[u8]) -> Bytes {
 /// Reads the fields after the type byte, and returns the compressed data.
 pub(super) fn read_compressed(reader: &mut Reader) -> Result<Bytes, WireError> {
     let (mut algorithm, mut compressed) = (ALGORITHM_LZW, Bytes::new());
-    reader.structure(&["Algo", "Buf"], |reader, field| {
-        match field {
-            "Algo" => algorithm = reader.uint("Algo")?,
-            _ => compressed = reader.raw()?,
-        }
-        Ok(())
-    })?;
+    reader.fields(&mut [("Algo", &mut algorithm), ("Buf", &mut compressed)])?;
     if algorithm != ALGORITHM_LZW {
         return Err(WireError::UnknownType {
             what: "compression",
@@ -58,13 +52,7 @@ pub(super) fn decompress(compressed: &[u8], limit: usize) -> Result<Bytes, WireE
         let step = decoder.decode_bytes(rest, &mut out[filled..]);
         out.truncate(filled + step.consumed_out);
         rest = &rest[step.consumed_in..];
-        if out.len() > limit {
-            return Err(WireError::TooLong {
-                what: "decompressed bytes",
-                length: out.len() as u64,
-                limit: limit as u64,
-            });
-        }
+        check_length("decompressed bytes", out.len(), limit)?;
         match step.status {
             Ok(LzwStatus::Done) => return Ok(Bytes::from(out)),
             Ok(LzwStatus::Ok) => {}

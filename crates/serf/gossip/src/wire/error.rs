@@ -81,3 +81,20 @@ pub enum WireError {
     #[error("stream is not encrypted, but encryption is configured here")]
     PlainStream,
 }
+
+/// Rejects a length or a count that exceeds its limit.
+pub(super) fn check_length(
+    what: &'static str,
+    length: usize,
+    limit: usize,
+) -> Result<(), WireError> {
+    if length > limit {
+        let (length, limit) = (length as u64, limit as u64);
+        return Err(WireError::TooLong {
+            what,
+            length,
+            limit,
+        });
+    }
+    Ok(())
+}

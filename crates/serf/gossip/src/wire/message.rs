@@ -9,7 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 use bytes::Bytes;
 
 use super::WireError;
-use super::msgpack::{Reader, Writer};
+use super::msgpack::{Field, Reader, Writer};
 use crate::name::Name;
 
 /// The first byte of each message. Wire values: append only.
@@ -93,16 +93,6 @@ impl Source {
             writer.key("SourcePort").uint(self.port);
         }
     }
-
-    fn read_field(&mut self, reader: &mut Reader, field: &str) -> Result<(), WireError> {
-        match field {
-            "SourceAddr" => self.addr = reader.address()?,
-            "SourcePort" => self.port = reader.uint("SourcePort")?,
-            "SourceNode" => self.node = reader.name()?,
-            _ => reader.skip()?,
-        }
-        Ok(())
-    }
 }
 
 /// Asks a node for an ack.
@@ -119,15 +109,13 @@ pub struct Ping {
 impl Ping {
     pub(super) fn read(reader: &mut Reader) -> Result<Ping, WireError> {
         let mut ping = Ping::default();
-        let fields = ["SeqNo", "Node", "SourceAddr", "SourcePort", "SourceNode"];
-        reader.structure(&fields, |reader, field| {
-            match field {
-                "SeqNo" => ping.seq = reader.uint("SeqNo")?,
-                "Node" => ping.node = reader.name()?,
-                other => ping.source.read_field(reader, other)?,
-            }
-            Ok(())
-        })?;
+        reader.fields(&mut [
+            ("SeqNo", &mut ping.seq),
+            ("Node", &mut ping.node),
+            ("SourceAddr", &mut ping.source.addr),
+            ("SourcePort", &mut ping.source.port),
+            ("SourceNode", &mut ping.source.node),
+        ])?;
         Ok(ping)
     }
 
@@ -159,27 +147,16 @@ pub struct IndirectPing {
 impl IndirectPing {
     fn read(reader: &mut Reader) -> Result<IndirectPing, WireError> {
         let mut ping = IndirectPing::default();
-        let fields = [
-            "SeqNo",
-            "Target",
-            "Port",
-            "Node",
-            "Nack",
-            "SourceAddr",
-            "SourcePort",
-            "SourceNode",
-        ];
-        reader.structure(&fields, |reader, field| {
-            match field {
-                "SeqNo" => ping.seq = reader.uint("SeqNo")?,
-                "Target" => ping.target = reader.address()?,
-                "Port" => ping.port = reader.uint("Port")?,
-                "Node" => ping.node = reader.name()?,
-                "Nack" => ping.nack = reader.bool()?,
-                other => ping.source.read_field(reader, other)?,
-            }
-            Ok(())
-        })?;
+        reader.fields(&mut [
+            ("SeqNo", &mut ping.seq),
+            ("Target", &mut ping.target),
+            ("Port", &mut ping.port),
+            ("Node", &mut ping.node),
+            ("Nack", &mut ping.nack),
+            ("SourceAddr", &mut ping.source.addr),
+            ("SourcePort", &mut ping.source.port),
+            ("SourceNode", &mut ping.source.node),
+        ])?;
         Ok(ping)
     }
 
@@ -241,14 +218,11 @@ pub struct FailureReport {
 impl FailureReport {
     fn read(reader: &mut Reader) -> Result<FailureReport, WireError> {
         let mut report = FailureReport::default();
-        reader.structure(&["Incarnation", "Node", "From"], |reader, field| {
-            match field {
-                "Incarnation" => report.incarnation = reader.uint("Incarnation")?,
-                "Node" => report.node = reader.name()?,
-                _ => report.from = reader.name()?,
-            }
-            Ok(())
-        })?;
+        reader.fields(&mut [
+            ("Incarnation", &mut report.incarnation),
+            ("Node", &mut report.node),
+            ("From", &mut report.from),
+        ])?;
         Ok(report)
     }
 
@@ -288,14 +262,17 @@ impl Versions {
         delegate_current: 5,
     };
 
-    pub(super) fn read(reader: &mut Reader) -> Result<Versions, WireError> {
-        // Accept any length here. The check for compatible versions rejects the default value later.
-        let raw = reader.raw()?;
-        Ok(<[u8; 6]>::try_from(&raw[..]).map_or_else(|_| Versions::default(), Versions::from))
-    }
-
     pub(super) fn write(self, writer: &mut Writer) {
         writer.raw(&<[u8; 6]>::from(self));
+    }
+}
+
+impl Field for Versions {
+    fn read_from(&mut self, reader: &mut Reader, _: &'static str) -> Result<(), WireError> {
+        // Accept any length here. The check for compatible versions rejects the default value later.
+        let raw = reader.raw()?;
+        *self = <[u8; 6]>::try_from(&raw[..]).map_or_else(|_| Versions::default(), Versions::from);
+        Ok(())
     }
 }
 
@@ -353,18 +330,14 @@ pub struct Alive {
 impl Alive {
     fn read(reader: &mut Reader) -> Result<Alive, WireError> {
         let mut alive = Alive::default();
-        let fields = ["Incarnation", "Node", "Addr", "Port", "Meta", "Vsn"];
-        reader.structure(&fields, |reader, field| {
-            match field {
-                "Incarnation" => alive.incarnation = reader.uint("Incarnation")?,
-                "Node" => alive.node = reader.name()?,
-                "Addr" => alive.addr = reader.address()?,
-                "Port" => alive.port = reader.uint("Port")?,
-                "Meta" => alive.meta = reader.raw()?,
-                _ => alive.versions = Versions::read(reader)?,
-            }
-            Ok(())
-        })?;
+        reader.fields(&mut [
+            ("Incarnation", &mut alive.incarnation),
+            ("Node", &mut alive.node),
+            ("Addr", &mut alive.addr),
+            ("Port", &mut alive.port),
+            ("Meta", &mut alive.meta),
+            ("Vsn", &mut alive.versions),
+        ])?;
         Ok(alive)
     }
 
@@ -386,8 +359,8 @@ impl Message {
     ///
     /// The message is invalid.
     pub fn decode(bytes: &Bytes) -> Result<Message, WireError> {
-        let kind = *bytes.first().ok_or(WireError::Empty)?;
-        let reader = &mut Reader::new(bytes.slice(1..));
+        let (kind, mut reader) = Reader::after_type(bytes)?;
+        let reader = &mut reader;
         Ok(match kind {
             kind::PING => Message::Ping(Ping::read(reader)?),
             kind::INDIRECT_PING => Message::IndirectPing(IndirectPing::read(reader)?),

@@ -5,9 +5,9 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::WireError;
+use super::error::{WireError, check_length};
 use super::message::{Versions, write_address};
-use super::msgpack::{Reader, Writer};
+use super::msgpack::{Field, Reader, Writer};
 use crate::name::Name;
 
 /// Maximum number of nodes in a push/pull. The largest reported Serf pool had 66,000.
@@ -38,11 +38,9 @@ impl State {
     }
 }
 
-impl TryFrom<u8> for State {
-    type Error = WireError;
-
-    fn try_from(byte: u8) -> Result<State, WireError> {
-        Ok(match byte {
+impl Field for State {
+    fn read_from(&mut self, reader: &mut Reader, name: &'static str) -> Result<(), WireError> {
+        *self = match reader.uint::<u8>(name)? {
             0 => State::Alive,
             1 => State::Suspect,
             2 => State::Dead,
@@ -51,7 +49,8 @@ impl TryFrom<u8> for State {
                 let what = "a node's state";
                 return Err(WireError::UnknownType { what, found });
             }
-        })
+        };
+        Ok(())
     }
 }
 
@@ -77,27 +76,15 @@ pub struct NodeState {
 impl NodeState {
     pub(super) fn read(reader: &mut Reader) -> Result<NodeState, WireError> {
         let mut node = NodeState::default();
-        let fields = [
-            "Name",
-            "Addr",
-            "Port",
-            "Meta",
-            "Incarnation",
-            "State",
-            "Vsn",
-        ];
-        reader.structure(&fields, |reader, field| {
-            match field {
-                "Name" => node.name = reader.name()?,
-                "Addr" => node.addr = reader.address()?,
-                "Port" => node.port = reader.uint("Port")?,
-                "Meta" => node.meta = reader.raw()?,
-                "Incarnation" => node.incarnation = reader.uint("Incarnation")?,
-                "State" => node.state = reader.uint::<u8>("State")?.try_into()?,
-                _ => node.versions = Versions::read(reader)?,
-            }
-            Ok(())
-        })?;
+        reader.fields(&mut [
+            ("Name", &mut node.name),
+            ("Addr", &mut node.addr),
+            ("Port", &mut node.port),
+            ("Meta", &mut node.meta),
+            ("Incarnation", &mut node.incarnation),
+            ("State", &mut node.state),
+            ("Vsn", &mut node.versions),
+        ])?;
         Ok(node)
     }
 
@@ -190,31 +177,14 @@ pub(super) struct Header {
 impl Header {
     pub(super) fn read(reader: &mut Reader) -> Result<Header, WireError> {
         let mut header = Header::default();
-        reader.structure(&["Nodes", "UserStateLen", "Join"], |reader, field| {
-            match field {
-                "Nodes" => header.nodes = reader.uint("Nodes")?,
-                "UserStateLen" => header.user_state_bytes = reader.uint("UserStateLen")?,
-                _ => header.join = reader.bool()?,
-            }
-            Ok(())
-        })?;
-        for (what, length, limit) in [
-            ("nodes in a push/pull", header.nodes, PUSH_PULL_NODES_MAX),
-            (
-                "bytes of user state",
-                header.user_state_bytes,
-                USER_STATE_BYTES_MAX,
-            ),
-        ] {
-            if length > limit {
-                let (length, limit) = (length as u64, limit as u64);
-                return Err(WireError::TooLong {
-                    what,
-                    length,
-                    limit,
-                });
-            }
-        }
+        reader.fields(&mut [
+            ("Nodes", &mut header.nodes),
+            ("UserStateLen", &mut header.user_state_bytes),
+            ("Join", &mut header.join),
+        ])?;
+        check_length("nodes in a push/pull", header.nodes, PUSH_PULL_NODES_MAX)?;
+        let state_bytes = header.user_state_bytes;
+        check_length("bytes of user state", state_bytes, USER_STATE_BYTES_MAX)?;
         Ok(header)
     }
 }

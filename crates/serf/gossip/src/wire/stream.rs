@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
 
-use super::WireError;
 use super::compress;
+use super::error::{WireError, check_length};
 use super::keyring::Keyring;
 use super::message::{Ack, Ping, kind};
 use super::msgpack::{Reader, Writer};
@@ -207,7 +207,7 @@ impl StreamReader {
         known: KnownNodes<'_>,
     ) -> Result<Option<StreamMessage>, WireError> {
         self.taken_bytes = self.taken_bytes.saturating_add(bytes.len());
-        within("bytes on a stream", self.taken_bytes, STREAM_BYTES_MAX)?;
+        check_length("bytes on a stream", self.taken_bytes, STREAM_BYTES_MAX)?;
         if self.unread.is_empty() && self.incoming.is_empty() {
             self.unread = bytes;
         } else {
@@ -224,7 +224,7 @@ impl StreamReader {
                     if matches!(self.part, Part::Compressed) && length > COMPRESSED_HEAD_BYTES_MAX {
                         self.needed = self.needed.max(length + length / 4);
                     }
-                    within("a value on a stream", self.needed, self.part_bytes_max())?;
+                    check_length("a value on a stream", self.needed, self.part_bytes_max())?;
                 }
                 Err(error) => return Err(error),
             }
@@ -272,15 +272,17 @@ impl StreamReader {
             }
             Part::Ping => return Ok(Some(StreamMessage::Ping(self.value(Ping::read)?))),
             Part::Ack => return Ok(Some(StreamMessage::Ack(self.value(Ack::read)?))),
-            Part::Error => return Ok(Some(StreamMessage::Error(self.value(read_error)?))),
+            Part::Error => {
+                let text = self.value(|reader| reader.only_field("Error"))?;
+                return Ok(Some(StreamMessage::Error(text)));
+            }
             Part::UserHeader => {
                 let length = self.value(read_user_header)?;
                 self.part = Part::User { length };
             }
             Part::User { length } => {
-                return Ok(Some(StreamMessage::User(
-                    self.value(|rest| rest.take(length))?,
-                )));
+                let message = self.value(|rest| rest.take(length))?;
+                return Ok(Some(StreamMessage::User(message)));
             }
             Part::Header => {
                 let header = self.value(Header::read)?;
@@ -319,9 +321,8 @@ impl StreamReader {
             }
             Part::UserState { length } => {
                 self.state.user_state = self.value(|rest| rest.take(length))?;
-                return Ok(Some(StreamMessage::PushPull(std::mem::take(
-                    &mut self.state,
-                ))));
+                let state = std::mem::take(&mut self.state);
+                return Ok(Some(StreamMessage::PushPull(state)));
             }
         }
         Ok(None)
@@ -367,7 +368,7 @@ impl StreamReader {
         let mut reader = Reader::new(self.unread.clone());
         let head = reader.take(ENCRYPTED_HEAD_BYTES)?;
         let length = u32::from_be_bytes([head[1], head[2], head[3], head[4]]) as usize;
-        within("encrypted bytes", length, ENCRYPTED_BYTES_MAX)?;
+        check_length("encrypted bytes", length, ENCRYPTED_BYTES_MAX)?;
         let encrypted = reader.take(length)?;
         // The message is complete. If its data is truncated, waiting for more bytes would not help.
         self.wrapping = Wrapping::Compressed;
@@ -386,35 +387,10 @@ impl StreamReader {
     }
 }
 
-fn within(what: &'static str, length: usize, limit: usize) -> Result<(), WireError> {
-    if length > limit {
-        let (length, limit) = (length as u64, limit as u64);
-        return Err(WireError::TooLong {
-            what,
-            length,
-            limit,
-        });
-    }
-    Ok(())
-}
-
 fn read_user_header(reader: &mut Reader) -> Result<usize, WireError> {
-    let mut length = 0;
-    reader.structure(&["UserMsgLen"], |reader, _| {
-        length = reader.uint("UserMsgLen")?;
-        Ok(())
-    })?;
-    within("bytes of a user message", length, USER_BYTES_MAX)?;
+    let length = reader.only_field("UserMsgLen")?;
+    check_length("bytes of a user message", length, USER_BYTES_MAX)?;
     Ok(length)
-}
-
-fn read_error(reader: &mut Reader) -> Result<Name, WireError> {
-    let mut text = Name::default();
-    reader.structure(&["Error"], |reader, _| {
-        text = reader.name()?;
-        Ok(())
-    })?;
-    Ok(text)
 }
 
 #[cfg(test)]

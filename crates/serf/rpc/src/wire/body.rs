@@ -41,13 +41,7 @@ pub trait WireValue: Sized {
 
 /// Encodes a list of names. An empty list is `nil`, as in Go.
 pub(super) fn write_names(writer: &mut Writer, names: &[Name]) {
-    if names.is_empty() {
-        return writer.nil();
-    }
-    writer.array(names.len());
-    for name in names {
-        writer.text(name.as_ref());
-    }
+    writer.list_or_nil(names, |name, writer| writer.text(name.as_ref()));
 }
 
 pub(super) fn read_names(reader: &mut Reader) -> Result<Vec<Name>, WireError> {

@@ -118,13 +118,7 @@ impl WireValue for RequestHeader {
 
     fn read(reader: &mut Reader) -> Result<RequestHeader, WireError> {
         let mut header = RequestHeader::default();
-        reader.structure(&["Command", "Seq"], |reader, field| {
-            match field {
-                "Command" => header.command = reader.name()?,
-                _ => header.seq = reader.uint("Seq")?,
-            }
-            Ok(())
-        })?;
+        reader.fields(&mut [("Command", &mut header.command), ("Seq", &mut header.seq)])?;
         Ok(header)
     }
 }
@@ -149,13 +143,7 @@ impl WireValue for ResponseHeader {
 
     fn read(reader: &mut Reader) -> Result<ResponseHeader, WireError> {
         let mut header = ResponseHeader::default();
-        reader.structure(&["Seq", "Error"], |reader, field| {
-            match field {
-                "Seq" => header.seq = reader.uint("Seq")?,
-                _ => header.error = reader.name()?,
-            }
-            Ok(())
-        })?;
+        reader.fields(&mut [("Seq", &mut header.seq), ("Error", &mut header.error)])?;
         Ok(header)
     }
 }

@@ -3,11 +3,11 @@
 use bytes::Bytes;
 use tidings_gossip::Name;
 use tidings_gossip::wire::WireError;
-use tidings_gossip::wire::msgpack::{Reader, Writer};
+use tidings_gossip::wire::msgpack::{Reader, With, Writer};
 use tidings_gossip::wire::serf::LamportTime;
 
 use super::body::{WireValue, write_bytes};
-use super::response::{Member, read_members, write_members};
+use super::response::{Member, read_members};
 
 /// An event in the pool: a record of a `stream`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,7 +75,7 @@ impl WireValue for EventRecord {
             EventRecord::Members { event, members } => {
                 writer.map(2);
                 writer.key("Event").text(event.as_ref());
-                write_members(writer.key("Members"), members);
+                writer.key("Members").list(members, Member::write);
             }
         }
     }
@@ -84,21 +84,15 @@ impl WireValue for EventRecord {
         let (mut event, mut ltime, mut name) = (Name::default(), LamportTime(0), Name::default());
         let (mut payload, mut coalesce, mut id) = (Bytes::new(), false, 0);
         let mut members = Vec::new();
-        let fields = [
-            "Event", "LTime", "Name", "Payload", "Coalesce", "ID", "Members",
-        ];
-        reader.structure(&fields, |reader, field| {
-            match field {
-                "Event" => event = reader.name()?,
-                "LTime" => ltime = LamportTime(reader.uint(field)?),
-                "Name" => name = reader.name()?,
-                "Payload" => payload = reader.raw()?,
-                "Coalesce" => coalesce = reader.bool()?,
-                "ID" => id = reader.uint(field)?,
-                _ => members = read_members(reader)?,
-            }
-            Ok(())
-        })?;
+        reader.fields(&mut [
+            ("Event", &mut event),
+            ("LTime", &mut ltime.0),
+            ("Name", &mut name),
+            ("Payload", &mut payload),
+            ("Coalesce", &mut coalesce),
+            ("ID", &mut id),
+            ("Members", &mut With(&mut members, read_members)),
+        ])?;
         Ok(match event.as_ref() {
             b"user" => EventRecord::User {
                 ltime,
@@ -131,12 +125,7 @@ impl WireValue for LogRecord {
     }
 
     fn read(reader: &mut Reader) -> Result<LogRecord, WireError> {
-        let mut record = LogRecord::default();
-        reader.structure(&["Log"], |reader, _| {
-            record.line = reader.name()?;
-            Ok(())
-        })?;
-        Ok(record)
+        reader.only_field("Log").map(|line| LogRecord { line })
     }
 }
 
@@ -176,14 +165,11 @@ impl WireValue for QueryRecord {
 
     fn read(reader: &mut Reader) -> Result<QueryRecord, WireError> {
         let (mut kind, mut from, mut payload) = (Name::default(), Name::default(), Bytes::new());
-        reader.structure(&["Type", "From", "Payload"], |reader, field| {
-            match field {
-                "Type" => kind = reader.name()?,
-                "From" => from = reader.name()?,
-                _ => payload = reader.raw()?,
-            }
-            Ok(())
-        })?;
+        reader.fields(&mut [
+            ("Type", &mut kind),
+            ("From", &mut from),
+            ("Payload", &mut payload),
+        ])?;
         match kind.as_ref() {
             b"ack" => Ok(QueryRecord::Ack { from }),
             b"response" => Ok(QueryRecord::Response { from, payload }),

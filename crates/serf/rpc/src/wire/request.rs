@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tidings_gossip::Name;
 use tidings_gossip::wire::WireError;
-use tidings_gossip::wire::msgpack::{Reader, Writer};
+use tidings_gossip::wire::msgpack::{Reader, With, Writer};
 
 use super::body::{WireValue, read_name_map, read_names, write_bytes, write_name_map, write_names};
 use super::header::{Command, RequestHeader};
@@ -237,7 +237,7 @@ impl Request {
                 version: read_version(reader)?,
             },
             Command::Auth => Request::Auth {
-                key: read_text(reader, "AuthKey")?,
+                key: reader.only_field("AuthKey")?,
             },
             Command::Event => read_event(reader)?,
             Command::ForceLeave => read_force_leave(reader)?,
@@ -245,21 +245,21 @@ impl Request {
             Command::MembersFiltered => Request::MembersFiltered(MemberFilter::read(reader)?),
             Command::Tags => read_tags(reader)?,
             Command::Stream => Request::Stream {
-                filter: read_text(reader, "Type")?,
+                filter: reader.only_field("Type")?,
             },
             Command::Monitor => Request::Monitor {
-                level: read_text(reader, "LogLevel")?,
+                level: reader.only_field("LogLevel")?,
             },
             Command::Stop => Request::Stop {
-                seq: read_number(reader, "Stop")?,
+                seq: reader.only_field("Stop")?,
             },
             Command::Query => Request::Query(QueryRequest::read(reader)?),
             Command::Respond => read_respond(reader)?,
-            Command::InstallKey => Request::InstallKey(read_text(reader, "Key")?),
-            Command::UseKey => Request::UseKey(read_text(reader, "Key")?),
-            Command::RemoveKey => Request::RemoveKey(read_text(reader, "Key")?),
+            Command::InstallKey => Request::InstallKey(reader.only_field("Key")?),
+            Command::UseKey => Request::UseKey(reader.only_field("Key")?),
+            Command::RemoveKey => Request::RemoveKey(reader.only_field("Key")?),
             Command::GetCoordinate => Request::GetCoordinate {
-                node: read_text(reader, "Node")?,
+                node: reader.only_field("Node")?,
             },
         })
     }
@@ -269,24 +269,6 @@ impl Request {
 fn write_text(writer: &mut Writer, field: &'static str, value: &Name) {
     writer.map(1);
     writer.key(field).text(value.as_ref());
-}
-
-fn read_text(reader: &mut Reader, field: &'static str) -> Result<Name, WireError> {
-    let mut value = Name::default();
-    reader.structure(&[field], |reader, _| {
-        value = reader.name()?;
-        Ok(())
-    })?;
-    Ok(value)
-}
-
-fn read_number(reader: &mut Reader, field: &'static str) -> Result<u64, WireError> {
-    let mut value = 0;
-    reader.structure(&[field], |reader, field| {
-        value = reader.uint(field)?;
-        Ok(())
-    })?;
-    Ok(value)
 }
 
 fn read_version(reader: &mut Reader) -> Result<i32, WireError> {
@@ -301,14 +283,11 @@ fn read_version(reader: &mut Reader) -> Result<i32, WireError> {
 
 fn read_event(reader: &mut Reader) -> Result<Request, WireError> {
     let (mut name, mut payload, mut coalesce) = (Name::default(), Bytes::new(), false);
-    reader.structure(&["Name", "Payload", "Coalesce"], |reader, field| {
-        match field {
-            "Name" => name = reader.name()?,
-            "Payload" => payload = reader.raw()?,
-            _ => coalesce = reader.bool()?,
-        }
-        Ok(())
-    })?;
+    reader.fields(&mut [
+        ("Name", &mut name),
+        ("Payload", &mut payload),
+        ("Coalesce", &mut coalesce),
+    ])?;
     Ok(Request::Event {
         name,
         payload,
@@ -318,49 +297,31 @@ fn read_event(reader: &mut Reader) -> Result<Request, WireError> {
 
 fn read_force_leave(reader: &mut Reader) -> Result<Request, WireError> {
     let (mut node, mut prune) = (Name::default(), false);
-    reader.structure(&["Node", "Prune"], |reader, field| {
-        match field {
-            "Node" => node = reader.name()?,
-            _ => prune = reader.bool()?,
-        }
-        Ok(())
-    })?;
+    reader.fields(&mut [("Node", &mut node), ("Prune", &mut prune)])?;
     Ok(Request::ForceLeave { node, prune })
 }
 
 fn read_join(reader: &mut Reader) -> Result<Request, WireError> {
     let (mut existing, mut replay) = (Vec::new(), false);
-    reader.structure(&["Existing", "Replay"], |reader, field| {
-        match field {
-            "Existing" => existing = read_names(reader)?,
-            _ => replay = reader.bool()?,
-        }
-        Ok(())
-    })?;
+    reader.fields(&mut [
+        ("Existing", &mut With(&mut existing, read_names)),
+        ("Replay", &mut replay),
+    ])?;
     Ok(Request::Join { existing, replay })
 }
 
 fn read_tags(reader: &mut Reader) -> Result<Request, WireError> {
     let (mut set, mut delete) = (BTreeMap::new(), Vec::new());
-    reader.structure(&["Tags", "DeleteTags"], |reader, field| {
-        match field {
-            "Tags" => set = read_name_map(reader)?,
-            _ => delete = read_names(reader)?,
-        }
-        Ok(())
-    })?;
+    reader.fields(&mut [
+        ("Tags", &mut With(&mut set, read_name_map)),
+        ("DeleteTags", &mut With(&mut delete, read_names)),
+    ])?;
     Ok(Request::Tags { set, delete })
 }
 
 fn read_respond(reader: &mut Reader) -> Result<Request, WireError> {
     let (mut id, mut payload) = (0, Bytes::new());
-    reader.structure(&["ID", "Payload"], |reader, field| {
-        match field {
-            "ID" => id = reader.uint("ID")?,
-            _ => payload = reader.raw()?,
-        }
-        Ok(())
-    })?;
+    reader.fields(&mut [("ID", &mut id), ("Payload", &mut payload)])?;
     Ok(Request::Respond { id, payload })
 }
 
@@ -374,14 +335,11 @@ impl WireValue for MemberFilter {
 
     fn read(reader: &mut Reader) -> Result<MemberFilter, WireError> {
         let mut filter = MemberFilter::default();
-        reader.structure(&["Tags", "Status", "Name"], |reader, field| {
-            match field {
-                "Tags" => filter.tags = read_name_map(reader)?,
-                "Status" => filter.status = reader.name()?,
-                _ => filter.name = reader.name()?,
-            }
-            Ok(())
-        })?;
+        reader.fields(&mut [
+            ("Tags", &mut With(&mut filter.tags, read_name_map)),
+            ("Status", &mut filter.status),
+            ("Name", &mut filter.name),
+        ])?;
         Ok(filter)
     }
 }
@@ -395,37 +353,20 @@ impl WireValue for QueryRequest {
         write_bytes(writer.key("Payload"), &self.payload);
         writer.key("RelayFactor").uint(self.relay_factor);
         writer.key("RequestAck").bool(self.request_ack);
-        let nanos = i64::try_from(self.timeout.as_nanos()).unwrap_or(i64::MAX);
-        writer.key("Timeout").int(nanos);
+        writer.key("Timeout").timeout(self.timeout);
     }
 
     fn read(reader: &mut Reader) -> Result<QueryRequest, WireError> {
         let mut query = QueryRequest::default();
-        let fields = [
-            "FilterNodes",
-            "FilterTags",
-            "RequestAck",
-            "RelayFactor",
-            "Timeout",
-            "Name",
-            "Payload",
-        ];
-        reader.structure(&fields, |reader, field| {
-            match field {
-                "FilterNodes" => query.nodes = read_names(reader)?,
-                "FilterTags" => query.tags = read_name_map(reader)?,
-                "RequestAck" => query.request_ack = reader.bool()?,
-                "RelayFactor" => query.relay_factor = reader.uint(field)?,
-                // A negative timeout means the default, like zero.
-                "Timeout" => {
-                    let nanos = u64::try_from(reader.int(field)?).unwrap_or(0);
-                    query.timeout = Duration::from_nanos(nanos);
-                }
-                "Name" => query.name = reader.name()?,
-                _ => query.payload = reader.raw()?,
-            }
-            Ok(())
-        })?;
+        reader.fields(&mut [
+            ("FilterNodes", &mut With(&mut query.nodes, read_names)),
+            ("FilterTags", &mut With(&mut query.tags, read_name_map)),
+            ("RequestAck", &mut query.request_ack),
+            ("RelayFactor", &mut query.relay_factor),
+            ("Timeout", &mut query.timeout),
+            ("Name", &mut query.name),
+            ("Payload", &mut query.payload),
+        ])?;
         Ok(query)
     }
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use tidings_gossip::Name;
-use tidings_gossip::wire::msgpack::{Reader, Writer};
-use tidings_gossip::wire::serf::{MEMBER_FIELDS, Tags};
+use tidings_gossip::wire::msgpack::{Reader, With, Writer};
+use tidings_gossip::wire::serf::Tags;
 use tidings_gossip::wire::{Versions, WireError};
 
 use super::body::{ENTRIES_MAX, WireValue, read_name_map, write_name_map};
@@ -24,12 +24,7 @@ impl WireValue for JoinReport {
     }
 
     fn read(reader: &mut Reader) -> Result<JoinReport, WireError> {
-        let mut report = JoinReport::default();
-        reader.structure(&["Num"], |reader, field| {
-            report.joined = reader.uint(field)?;
-            Ok(())
-        })?;
-        Ok(report)
+        reader.only_field("Num").map(|joined| JoinReport { joined })
     }
 }
 
@@ -74,22 +69,19 @@ impl WireValue for Member {
 
     fn read(reader: &mut Reader) -> Result<Member, WireError> {
         let mut member = Member::default();
-        reader.structure(&MEMBER_FIELDS, |reader, field| {
-            match field {
-                "Name" => member.name = reader.name()?,
-                "Addr" => member.addr = reader.address()?,
-                "Port" => member.port = reader.uint(field)?,
-                "Tags" => member.tags = Tags(read_name_map(reader)?),
-                "Status" => member.status = reader.name()?,
-                "ProtocolMin" => member.versions.protocol_min = reader.uint(field)?,
-                "ProtocolMax" => member.versions.protocol_max = reader.uint(field)?,
-                "ProtocolCur" => member.versions.protocol_current = reader.uint(field)?,
-                "DelegateMin" => member.versions.delegate_min = reader.uint(field)?,
-                "DelegateMax" => member.versions.delegate_max = reader.uint(field)?,
-                _ => member.versions.delegate_current = reader.uint(field)?,
-            }
-            Ok(())
-        })?;
+        reader.fields(&mut [
+            ("Name", &mut member.name),
+            ("Addr", &mut member.addr),
+            ("Port", &mut member.port),
+            ("Tags", &mut With(&mut member.tags.0, read_name_map)),
+            ("Status", &mut member.status),
+            ("ProtocolMin", &mut member.versions.protocol_min),
+            ("ProtocolMax", &mut member.versions.protocol_max),
+            ("ProtocolCur", &mut member.versions.protocol_current),
+            ("DelegateMin", &mut member.versions.delegate_min),
+            ("DelegateMax", &mut member.versions.delegate_max),
+            ("DelegateCur", &mut member.versions.delegate_current),
+        ])?;
         Ok(member)
     }
 }
@@ -102,23 +94,13 @@ pub struct Members(pub Vec<Member>);
 impl WireValue for Members {
     fn write(&self, writer: &mut Writer) {
         writer.map(1);
-        write_members(writer.key("Members"), &self.0);
+        writer.key("Members").list(&self.0, Member::write);
     }
 
     fn read(reader: &mut Reader) -> Result<Members, WireError> {
         let mut members = Members::default();
-        reader.structure(&["Members"], |reader, _| {
-            members.0 = read_members(reader)?;
-            Ok(())
-        })?;
+        reader.fields(&mut [("Members", &mut With(&mut members.0, read_members))])?;
         Ok(members)
-    }
-}
-
-pub(super) fn write_members(writer: &mut Writer, members: &[Member]) {
-    writer.array(members.len());
-    for member in members {
-        member.write(writer);
     }
 }
 
@@ -227,15 +209,8 @@ impl WireValue for Coordinate {
         writer.key("Adjustment").float(self.adjustment);
         writer.key("Error").float(self.error);
         writer.key("Height").float(self.height);
-        writer.key("Vec");
-        if self.vec.is_empty() {
-            writer.nil();
-        } else {
-            writer.array(self.vec.len());
-            for dimension in &self.vec {
-                writer.float(*dimension);
-            }
-        }
+        let dimension = |value: &f64, writer: &mut Writer| writer.float(*value);
+        writer.key("Vec").list_or_nil(&self.vec, dimension);
         writer.key("Ok").bool(self.is_known);
     }
 

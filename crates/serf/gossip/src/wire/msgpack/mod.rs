@@ -5,11 +5,14 @@
 //! distinguishes text from binary data ([`Writer::text`], [`Writer::binary`]). The reader accepts every encoding that
 //! one of the Go decoders accepts, within the limits below.
 
+mod field;
 mod read;
 mod write;
 
+pub use field::{Field, With};
 pub use read::Reader;
 pub use write::Writer;
+pub(crate) use write::write_raw;
 
 /// Maximum nesting of maps and lists. Valid messages have at most 4 levels.
 pub const DEPTH_MAX: usize = 16;

@@ -1,6 +1,7 @@
 //! Reads every encoding that memberlist or Serf may produce.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -10,12 +11,12 @@ use super::{
     UINT8, UINT16, UINT32, UINT64,
 };
 use crate::name::Name;
-use crate::wire::WireError;
+use crate::wire::error::{WireError, check_length};
 
 /// Maximum length of a byte string that is encoded as a list of numbers. Some peers encode versions and addresses so.
 const NUMBERS_MAX: usize = 1024;
 
-type Result<T> = std::result::Result<T, WireError>;
+pub(super) type Result<T> = std::result::Result<T, WireError>;
 
 /// Reads msgpack values from shared bytes.
 pub struct Reader {
@@ -30,6 +31,21 @@ enum Integer {
     Negative(i64),
 }
 
+/// Identifies a field of a structure: by name in a map, by position in a list.
+pub(super) enum Key {
+    Name(Bytes),
+    Position(usize),
+}
+
+impl Key {
+    pub(super) fn is(&self, position: usize, name: &str) -> bool {
+        match self {
+            Key::Name(own) => own == name.as_bytes(),
+            Key::Position(own) => *own == position,
+        }
+    }
+}
+
 impl Reader {
     /// Reads from the start of `bytes`.
     pub fn new(bytes: Bytes) -> Reader {
@@ -37,6 +53,12 @@ impl Reader {
             rest: bytes,
             depth: 0,
         }
+    }
+
+    /// Returns the type byte of a message, and a reader for the rest.
+    pub(crate) fn after_type(message: &Bytes) -> Result<(u8, Reader)> {
+        let kind = *message.first().ok_or(WireError::Empty)?;
+        Ok((kind, Reader::new(message.slice(1..))))
     }
 
     /// The unread bytes.
@@ -53,35 +75,30 @@ impl Reader {
         fields: &[&'static str],
         mut field: impl FnMut(&mut Reader, &'static str) -> Result<()>,
     ) -> Result<()> {
-        self.nested(|reader| {
-            let first = reader.byte()?;
-            match first {
-                NIL => {}
-                0x80..=0x8f | MAP16 | MAP32 => {
-                    for _ in 0..reader.count(first)? {
-                        let key = reader.raw()?;
-                        match fields.iter().find(|known| known.as_bytes() == key) {
-                            Some(known) => field(reader, known)?,
-                            None => reader.skip()?,
-                        }
-                    }
-                }
-                0x90..=0x9f | ARRAY16 | ARRAY32 => {
-                    for at in 0..reader.count(first)? {
-                        match fields.get(at) {
-                            Some(known) => field(reader, known)?,
-                            None => reader.skip()?,
-                        }
-                    }
-                }
-                found => {
-                    return Err(WireError::Unexpected {
-                        expected: "a structure (map or list)",
-                        found,
-                    });
-                }
+        self.entries(|reader, key| {
+            let mut fields = fields.iter().enumerate();
+            match fields.find(|(at, name)| key.is(*at, name)) {
+                Some((_, name)) => field(reader, name),
+                None => reader.skip(),
             }
-            Ok(())
+        })
+    }
+
+    /// Calls `value` for each entry of a structure. It must read exactly one value.
+    pub(super) fn entries(
+        &mut self,
+        mut value: impl FnMut(&mut Reader, Key) -> Result<()>,
+    ) -> Result<()> {
+        self.nested(|reader| match reader.byte()? {
+            NIL => Ok(()),
+            first @ (0x80..=0x8f | MAP16 | MAP32) => (0..reader.count(first)?).try_for_each(|_| {
+                let name = reader.raw()?;
+                value(reader, Key::Name(name))
+            }),
+            first @ (0x90..=0x9f | ARRAY16 | ARRAY32) => {
+                (0..reader.count(first)?).try_for_each(|at| value(reader, Key::Position(at)))
+            }
+            found => unexpected("a structure (map or list)", found),
         })
     }
 
@@ -97,12 +114,7 @@ impl Reader {
             let count = match first {
                 NIL => 0,
                 0x90..=0x9f | ARRAY16 | ARRAY32 => reader.count(first)?,
-                found => {
-                    return Err(WireError::Unexpected {
-                        expected: "a list",
-                        found,
-                    });
-                }
+                found => return unexpected("a list", found),
             };
             check_length(what, count, length_max)?;
             // Do not reserve memory for the declared length, because the items may be missing.
@@ -126,12 +138,7 @@ impl Reader {
             let count = match first {
                 NIL => 0,
                 0x80..=0x8f | MAP16 | MAP32 => reader.count(first)?,
-                found => {
-                    return Err(WireError::Unexpected {
-                        expected: "a map",
-                        found,
-                    });
-                }
+                found => return unexpected("a map", found),
             };
             check_length(what, count, length_max)?;
             let mut pairs = Vec::new();
@@ -144,11 +151,7 @@ impl Reader {
 
     /// Returns whether the next value is `nil`, and skips it in this case.
     pub fn take_nil(&mut self) -> Result<bool> {
-        let is_nil = *self
-            .rest
-            .first()
-            .ok_or(WireError::Truncated { missing: 1 })?
-            == NIL;
+        let is_nil = self.peek()? == NIL;
         if is_nil {
             self.byte()?;
         }
@@ -165,12 +168,7 @@ impl Reader {
             RAW16 | BIN16 => usize::from(u16::from_be_bytes(self.array()?)),
             RAW32 | BIN32 => u32::from_be_bytes(self.array()?) as usize,
             0x90..=0x9f | ARRAY16 | ARRAY32 => return self.numbers_as_bytes(first),
-            found => {
-                return Err(WireError::Unexpected {
-                    expected: "a string",
-                    found,
-                });
-            }
+            found => return unexpected("a string", found),
         };
         self.take(length)
     }
@@ -212,10 +210,7 @@ impl Reader {
         match self.byte()? {
             TRUE => Ok(true),
             FALSE | NIL => Ok(false),
-            found => Err(WireError::Unexpected {
-                expected: "true or false",
-                found,
-            }),
+            found => unexpected("true or false", found),
         }
     }
 
@@ -239,6 +234,12 @@ impl Reader {
         }
     }
 
+    /// Reads a timeout in nanoseconds. A negative one counts as zero.
+    pub(super) fn timeout(&mut self, field: &'static str) -> Result<Duration> {
+        let nanos = u64::try_from(self.int(field)?).unwrap_or(0);
+        Ok(Duration::from_nanos(nanos))
+    }
+
     fn integer(&mut self) -> Result<Integer> {
         let first = self.byte()?;
         let signed = match first {
@@ -253,23 +254,14 @@ impl Reader {
             INT32 => i64::from(i32::from_be_bytes(self.array()?)),
             INT64 => i64::from_be_bytes(self.array()?),
             0xe0..=0xff => i64::from(first as i8),
-            found => {
-                return Err(WireError::Unexpected {
-                    expected: "an integer",
-                    found,
-                });
-            }
+            found => return unexpected("an integer", found),
         };
         Ok(u64::try_from(signed).map_or(Integer::Negative(signed), Integer::Unsigned))
     }
 
     /// Reads a floating-point number or an integer.
     pub fn float(&mut self) -> Result<f64> {
-        match *self
-            .rest
-            .first()
-            .ok_or(WireError::Truncated { missing: 1 })?
-        {
+        match self.peek()? {
             FLOAT64 => {
                 self.byte()?;
                 Ok(f64::from_be_bytes(self.array()?))
@@ -314,12 +306,7 @@ impl Reader {
                 EXT8 => 1 + usize::from(reader.byte()?),
                 EXT16 => 1 + usize::from(u16::from_be_bytes(reader.array()?)),
                 EXT32 => 1 + u32::from_be_bytes(reader.array()?) as usize,
-                found => {
-                    return Err(WireError::Unexpected {
-                        expected: "a value",
-                        found,
-                    });
-                }
+                found => return unexpected("a value", found),
             };
             reader.take(length).map(drop)
         })
@@ -342,6 +329,11 @@ impl Reader {
         let outcome = read(self);
         self.depth -= 1;
         outcome
+    }
+
+    fn peek(&self) -> Result<u8> {
+        let first = self.rest.first().copied();
+        first.ok_or(WireError::Truncated { missing: 1 })
     }
 
     fn byte(&mut self) -> Result<u8> {
@@ -368,16 +360,8 @@ impl Reader {
     }
 }
 
-fn check_length(what: &'static str, length: usize, limit: usize) -> Result<()> {
-    if length > limit {
-        let (length, limit) = (length as u64, limit as u64);
-        return Err(WireError::TooLong {
-            what,
-            length,
-            limit,
-        });
-    }
-    Ok(())
+fn unexpected<T>(expected: &'static str, found: u8) -> Result<T> {
+    Err(WireError::Unexpected { expected, found })
 }
 
 #[cfg(test)]

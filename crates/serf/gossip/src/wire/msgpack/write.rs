@@ -1,5 +1,7 @@
 //! Writes the dialect of memberlist and Serf, and the newer string types for Serf's agent RPC.
 
+use std::time::Duration;
+
 use super::{
     ARRAY16, ARRAY32, BIN8, BIN16, BIN32, FALSE, FIXARRAY, FIXMAP, FIXRAW, FLOAT64, INT8, INT16,
     INT32, INT64, MAP16, MAP32, NIL, RAW16, RAW32, STR8, TRUE, UINT8, UINT16, UINT32, UINT64,
@@ -73,6 +75,11 @@ impl Writer {
         }
     }
 
+    /// Writes a timeout in nanoseconds.
+    pub fn timeout(&mut self, value: Duration) {
+        self.int(i64::try_from(value.as_nanos()).unwrap_or(i64::MAX));
+    }
+
     /// Writes a floating-point number.
     pub fn float(&mut self, value: f64) {
         self.tagged(FLOAT64, &value.to_be_bytes());
@@ -125,6 +132,22 @@ impl Writer {
         self.container(length, FIXARRAY, ARRAY16, ARRAY32);
     }
 
+    /// Writes a list. `write` must write exactly one value.
+    pub fn list<T>(&mut self, items: &[T], write: impl Fn(&T, &mut Writer)) {
+        self.array(items.len());
+        for item in items {
+            write(item, self);
+        }
+    }
+
+    /// Writes a list, or `nil` if it is empty, like a Go slice that was never set.
+    pub fn list_or_nil<T>(&mut self, items: &[T], write: impl Fn(&T, &mut Writer)) {
+        match items {
+            [] => self.nil(),
+            _ => self.list(items, write),
+        }
+    }
+
     /// Starts a map. The caller writes `length` keys next, each followed by its value.
     pub fn map(&mut self, length: usize) {
         self.container(length, FIXMAP, MAP16, MAP32);
@@ -148,4 +171,9 @@ impl Writer {
         self.out.push(tag);
         self.out.extend_from_slice(bytes);
     }
+}
+
+/// Writes an item of a list of byte strings or names.
+pub(crate) fn write_raw(item: &impl AsRef<[u8]>, writer: &mut Writer) {
+    writer.raw(item.as_ref());
 }

@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 
+use super::read_payload;
 use crate::wire::WireError;
-use crate::wire::msgpack::{Reader, Writer};
+use crate::wire::msgpack::{Reader, With, Writer};
 
 /// Number of dimensions (serf: coordinate/config.go `DefaultConfig`).
 pub const COORDINATE_DIMENSIONS: usize = 8;
@@ -31,33 +32,23 @@ impl Coordinate {
     ///
     /// The payload is invalid, has the wrong number of dimensions, or contains a value that is not finite.
     pub fn decode(payload: &Bytes) -> Result<Coordinate, WireError> {
-        match payload.first() {
-            Some(&VERSION) => Coordinate::read(&mut Reader::new(payload.slice(1..))),
-            Some(&found) => Err(WireError::UnknownType {
-                what: "a coordinate",
-                found,
-            }),
-            None => Err(WireError::Empty),
-        }
+        read_payload(payload, VERSION, "a coordinate", Coordinate::read)
     }
 
     fn read(reader: &mut Reader) -> Result<Coordinate, WireError> {
-        let (mut vec, mut rest) = (Vec::new(), [0.0; 3]);
-        let fields = ["Vec", "Error", "Adjustment", "Height"];
-        reader.structure(&fields, |reader, field| {
-            match field {
-                "Vec" => vec = reader.list("dimensions", COORDINATE_DIMENSIONS, Reader::float)?,
-                "Error" => rest[0] = reader.float()?,
-                "Adjustment" => rest[1] = reader.float()?,
-                _ => rest[2] = reader.float()?,
-            }
-            Ok(())
-        })?;
+        let (mut vec, mut error, mut adjustment, mut height) = (Vec::new(), 0.0, 0.0, 0.0);
+        let dimensions =
+            |reader: &mut Reader| reader.list("dimensions", COORDINATE_DIMENSIONS, Reader::float);
+        reader.fields(&mut [
+            ("Vec", &mut With(&mut vec, dimensions)),
+            ("Error", &mut error),
+            ("Adjustment", &mut adjustment),
+            ("Height", &mut height),
+        ])?;
         let field = "coordinate (8 finite dimensions)";
         let vec = vec
             .try_into()
             .map_err(|_| WireError::OutOfRange { field })?;
-        let [error, adjustment, height] = rest;
         let coordinate = Coordinate {
             vec,
             error,

@@ -23,15 +23,12 @@ pub struct UserEvent {
 impl UserEvent {
     pub(super) fn read(reader: &mut Reader) -> Result<UserEvent, WireError> {
         let mut event = UserEvent::default();
-        reader.structure(&["LTime", "Name", "Payload", "CC"], |reader, field| {
-            match field {
-                "LTime" => event.ltime = LamportTime::read(reader, "LTime")?,
-                "Name" => event.name = reader.name()?,
-                "Payload" => event.payload = reader.raw()?,
-                _ => event.coalesce = reader.bool()?,
-            }
-            Ok(())
-        })?;
+        reader.fields(&mut [
+            ("LTime", &mut event.ltime.0),
+            ("Name", &mut event.name),
+            ("Payload", &mut event.payload),
+            ("CC", &mut event.coalesce),
+        ])?;
         Ok(event)
     }
 

@@ -12,7 +12,7 @@ use bytes::Bytes;
 
 use super::LamportTime;
 use crate::wire::WireError;
-use crate::wire::msgpack::{Reader, Writer};
+use crate::wire::msgpack::{Reader, Writer, write_raw};
 
 /// Follows the tags in the metadata of nodes that support this extension: a byte that starts no msgpack value, a name and
 /// a version. Serf agents ignore bytes after the tags, and pass them on unchanged.
@@ -81,14 +81,11 @@ pub struct ExtensionMessage {
 impl SequenceHead {
     fn read(reader: &mut Reader) -> Result<SequenceHead, WireError> {
         let mut head = SequenceHead::default();
-        reader.structure(&["Stream", "Next", "LTime"], |reader, field| {
-            match field {
-                "Stream" => head.sequence = reader.uint("Stream")?,
-                "Next" => head.next = reader.uint("Next")?,
-                _ => head.ltime = LamportTime::read(reader, "LTime")?,
-            }
-            Ok(())
-        })?;
+        reader.fields(&mut [
+            ("Stream", &mut head.sequence),
+            ("Next", &mut head.next),
+            ("LTime", &mut head.ltime.0),
+        ])?;
         Ok(head)
     }
 
@@ -109,17 +106,13 @@ impl SequencedEvent {
 
     fn read(reader: &mut Reader) -> Result<SequencedEvent, WireError> {
         let (mut event, mut digest, mut length) = (SequencedEvent::default(), Bytes::new(), 0);
-        let fields = ["Stream", "Number", "Message", "Digest", "Length"];
-        reader.structure(&fields, |reader, field| {
-            match field {
-                "Stream" => event.sequence = reader.uint("Stream")?,
-                "Number" => event.number = reader.uint("Number")?,
-                "Message" => event.message = reader.raw()?,
-                "Digest" => digest = reader.raw()?,
-                _ => length = reader.uint("Length")?,
-            }
-            Ok(())
-        })?;
+        reader.fields(&mut [
+            ("Stream", &mut event.sequence),
+            ("Number", &mut event.number),
+            ("Message", &mut event.message),
+            ("Digest", &mut digest),
+            ("Length", &mut length),
+        ])?;
         if !digest.is_empty() {
             event.long_payload = Some((digest_of(&digest)?, length));
         }
@@ -141,15 +134,12 @@ impl SequencedEvent {
 impl EventRequest {
     fn read(reader: &mut Reader) -> Result<EventRequest, WireError> {
         let mut request = EventRequest::default();
-        reader.structure(&["Stream", "From", "To", "Since"], |reader, field| {
-            match field {
-                "Stream" => request.sequence = reader.uint("Stream")?,
-                "From" => request.from = reader.uint("From")?,
-                "To" => request.to = reader.uint("To")?,
-                _ => request.since = LamportTime::read(reader, "Since")?,
-            }
-            Ok(())
-        })?;
+        reader.fields(&mut [
+            ("Stream", &mut request.sequence),
+            ("From", &mut request.from),
+            ("To", &mut request.to),
+            ("Since", &mut request.since.0),
+        ])?;
         Ok(request)
     }
 
@@ -198,38 +188,21 @@ impl ExtensionMessage {
         ];
         let fields = lists.iter().filter(|length| **length > 0).count();
         writer.map(fields + usize::from(self.payload.is_some()));
-        list(writer, "Begins", &self.first_available, |writer, head| {
-            head.write(writer)
-        });
-        list(
-            writer,
-            "Bodies",
-            &self.payload_requests,
-            |writer, digest| writer.raw(digest),
-        );
+        list(writer, "Begins", &self.first_available, SequenceHead::write);
+        list(writer, "Bodies", &self.payload_requests, write_raw);
         if let Some(payload) = &self.payload {
             writer.key("Body").raw(payload);
         }
-        list(writer, "Events", &self.events, |writer, event| {
-            event.write(writer)
-        });
-        list(writer, "Heads", &self.heads, |writer, head| {
-            head.write(writer)
-        });
-        list(writer, "Wants", &self.event_requests, |writer, request| {
-            request.write(writer)
-        });
+        list(writer, "Events", &self.events, SequencedEvent::write);
+        list(writer, "Heads", &self.heads, SequenceHead::write);
+        list(writer, "Wants", &self.event_requests, EventRequest::write);
     }
 }
 
 /// Writes a list with its key. Omits empty lists.
-fn list<T>(writer: &mut Writer, key: &'static str, items: &[T], write: impl Fn(&mut Writer, &T)) {
-    if items.is_empty() {
-        return;
-    }
-    writer.key(key).array(items.len());
-    for item in items {
-        write(writer, item);
+fn list<T>(writer: &mut Writer, key: &'static str, items: &[T], write: fn(&T, &mut Writer)) {
+    if !items.is_empty() {
+        writer.key(key).list(items, write);
     }
 }
 

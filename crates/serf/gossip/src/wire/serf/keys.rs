@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::{kind, read_payload};
 use crate::name::Name;
-use crate::wire::msgpack::{Reader, Writer};
+use crate::wire::msgpack::{Reader, With, Writer, write_raw};
 use crate::wire::{KEYS_MAX, WireError};
 
 /// Maximum number of keys in a response. More than this implementation allows in a keyring, because peers may have more.
@@ -25,12 +25,7 @@ impl KeyRequest {
     /// The payload is invalid.
     pub fn decode(bytes: &Bytes) -> Result<KeyRequest, WireError> {
         read_payload(bytes, kind::KEY_REQUEST, "a key request", |reader| {
-            let mut request = KeyRequest::default();
-            reader.structure(&["Key"], |reader, _| {
-                request.key = reader.raw()?;
-                Ok(())
-            })?;
-            Ok(request)
+            reader.only_field("Key").map(|key| KeyRequest { key })
         })
     }
 
@@ -65,18 +60,12 @@ impl KeyResponse {
     pub fn decode(bytes: &Bytes) -> Result<KeyResponse, WireError> {
         read_payload(bytes, kind::KEY_RESPONSE, "a key response", |reader| {
             let mut response = KeyResponse::default();
-            let fields = ["Result", "Message", "Keys", "PrimaryKey"];
-            reader.structure(&fields, |reader, field| {
-                match field {
-                    "Result" => response.done = reader.bool()?,
-                    "Message" => response.message = reader.name()?,
-                    "Keys" => {
-                        response.keys = reader.list("keys", RESPONSE_KEYS_MAX, Reader::name)?;
-                    }
-                    _ => response.primary = reader.name()?,
-                }
-                Ok(())
-            })?;
+            reader.fields(&mut [
+                ("Result", &mut response.done),
+                ("Message", &mut response.message),
+                ("Keys", &mut With(&mut response.keys, read_keys)),
+                ("PrimaryKey", &mut response.primary),
+            ])?;
             Ok(response)
         })
     }
@@ -85,18 +74,14 @@ impl KeyResponse {
     pub fn encode(&self) -> Bytes {
         let mut writer = Writer::with_type(kind::KEY_RESPONSE);
         writer.map(4);
-        writer.key("Keys");
-        if self.keys.is_empty() {
-            writer.nil();
-        } else {
-            writer.array(self.keys.len());
-            for key in &self.keys {
-                writer.raw(key.as_ref());
-            }
-        }
+        writer.key("Keys").list_or_nil(&self.keys, write_raw);
         writer.key("Message").raw(self.message.as_ref());
         writer.key("PrimaryKey").raw(self.primary.as_ref());
         writer.key("Result").bool(self.done);
         Bytes::from(writer.into_bytes())
     }
+}
+
+fn read_keys(reader: &mut Reader) -> Result<Vec<Name>, WireError> {
+    reader.list("keys", RESPONSE_KEYS_MAX, Reader::name)
 }

@@ -9,7 +9,7 @@ use super::{kind, read_payload};
 use crate::name::Name;
 use crate::wire::WireError;
 use crate::wire::message::{Versions, write_address};
-use crate::wire::msgpack::{Reader, Writer};
+use crate::wire::msgpack::{Field, Reader, With, Writer};
 
 /// Serf status of a member. Wire values: append only.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,9 +39,11 @@ impl MemberStatus {
             MemberStatus::Failed => "failed",
         }
     }
+}
 
-    fn read(reader: &mut Reader) -> Result<MemberStatus, WireError> {
-        Ok(match reader.uint::<u8>("Status")? {
+impl Field for MemberStatus {
+    fn read_from(&mut self, reader: &mut Reader, name: &'static str) -> Result<(), WireError> {
+        *self = match reader.uint::<u8>(name)? {
             0 => MemberStatus::None,
             1 => MemberStatus::Alive,
             2 => MemberStatus::Leaving,
@@ -51,7 +53,8 @@ impl MemberStatus {
                 let what = "a member's status";
                 return Err(WireError::UnknownType { what, found });
             }
-        })
+        };
+        Ok(())
     }
 }
 
@@ -103,59 +106,37 @@ impl ConflictResponse {
     }
 }
 
-/// The fields of a member, in queries and in the agent's RPC.
-pub const MEMBER_FIELDS: [&str; 11] = [
-    "Name",
-    "Addr",
-    "Port",
-    "Tags",
-    "Status",
-    "ProtocolMin",
-    "ProtocolMax",
-    "ProtocolCur",
-    "DelegateMin",
-    "DelegateMax",
-    "DelegateCur",
-];
-
 impl MemberRecord {
     fn read(reader: &mut Reader) -> Result<MemberRecord, WireError> {
         let mut member = MemberRecord::default();
-        reader.structure(&MEMBER_FIELDS, |reader, field| {
-            let versions = &mut member.versions;
-            match field {
-                "Name" => member.name = reader.name()?,
-                "Addr" => member.addr = reader.address()?,
-                "Port" => member.port = reader.uint("Port")?,
-                "Tags" => member.tags = Tags::read(reader)?,
-                "Status" => member.status = MemberStatus::read(reader)?,
-                "ProtocolMin" => versions.protocol_min = reader.uint("ProtocolMin")?,
-                "ProtocolMax" => versions.protocol_max = reader.uint("ProtocolMax")?,
-                "ProtocolCur" => versions.protocol_current = reader.uint("ProtocolCur")?,
-                "DelegateMin" => versions.delegate_min = reader.uint("DelegateMin")?,
-                "DelegateMax" => versions.delegate_max = reader.uint("DelegateMax")?,
-                _ => versions.delegate_current = reader.uint("DelegateCur")?,
-            }
-            Ok(())
-        })?;
+        reader.fields(&mut [
+            ("Name", &mut member.name),
+            ("Addr", &mut member.addr),
+            ("Port", &mut member.port),
+            ("Tags", &mut With(&mut member.tags, Tags::read)),
+            ("Status", &mut member.status),
+            ("ProtocolMin", &mut member.versions.protocol_min),
+            ("ProtocolMax", &mut member.versions.protocol_max),
+            ("ProtocolCur", &mut member.versions.protocol_current),
+            ("DelegateMin", &mut member.versions.delegate_min),
+            ("DelegateMax", &mut member.versions.delegate_max),
+            ("DelegateCur", &mut member.versions.delegate_current),
+        ])?;
         Ok(member)
     }
 
     fn write(&self, writer: &mut Writer) {
+        let versions = self.versions;
         writer.map(11);
         write_address(writer.key("Addr"), self.addr);
-        writer
-            .key("DelegateCur")
-            .uint(self.versions.delegate_current);
-        writer.key("DelegateMax").uint(self.versions.delegate_max);
-        writer.key("DelegateMin").uint(self.versions.delegate_min);
+        writer.key("DelegateCur").uint(versions.delegate_current);
+        writer.key("DelegateMax").uint(versions.delegate_max);
+        writer.key("DelegateMin").uint(versions.delegate_min);
         writer.key("Name").raw(self.name.as_ref());
         writer.key("Port").uint(self.port);
-        writer
-            .key("ProtocolCur")
-            .uint(self.versions.protocol_current);
-        writer.key("ProtocolMax").uint(self.versions.protocol_max);
-        writer.key("ProtocolMin").uint(self.versions.protocol_min);
+        writer.key("ProtocolCur").uint(versions.protocol_current);
+        writer.key("ProtocolMax").uint(versions.protocol_max);
+        writer.key("ProtocolMin").uint(versions.protocol_min);
         writer.key("Status").uint(self.status as u8);
         self.tags.write(writer.key("Tags"));
     }

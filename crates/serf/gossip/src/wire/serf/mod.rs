@@ -21,7 +21,7 @@ pub use event::UserEvent;
 pub(crate) use extension::EXTENSION_MARK;
 pub use extension::{EventRequest, ExtensionMessage, PayloadDigest, SequenceHead, SequencedEvent};
 pub use keys::{KeyRequest, KeyResponse};
-pub use member::{ConflictResponse, MEMBER_FIELDS, MemberRecord, MemberStatus};
+pub use member::{ConflictResponse, MemberRecord, MemberStatus};
 pub use query::{Filter, Query, QueryFlags, QueryResponse};
 pub use relay::Relay;
 pub(crate) use state::EncodedStatusTimes;
@@ -99,8 +99,8 @@ impl SerfMessage {
     ///
     /// The message is invalid.
     pub fn decode(bytes: &Bytes) -> Result<SerfMessage, WireError> {
-        let kind = *bytes.first().ok_or(WireError::Empty)?;
-        let reader = &mut Reader::new(bytes.slice(1..));
+        let (kind, mut reader) = Reader::after_type(bytes)?;
+        let reader = &mut reader;
         Ok(match kind {
             kind::LEAVE => SerfMessage::Leave(Intent::read(reader)?),
             kind::JOIN => SerfMessage::Join(Intent::read(reader)?),
@@ -146,14 +146,11 @@ impl SerfMessage {
 impl Intent {
     fn read(reader: &mut Reader) -> Result<Intent, WireError> {
         let mut intent = Intent::default();
-        reader.structure(&["LTime", "Node", "Prune"], |reader, field| {
-            match field {
-                "LTime" => intent.ltime = LamportTime::read(reader, "LTime")?,
-                "Node" => intent.node = reader.name()?,
-                _ => intent.prune = reader.bool()?,
-            }
-            Ok(())
-        })?;
+        reader.fields(&mut [
+            ("LTime", &mut intent.ltime.0),
+            ("Node", &mut intent.node),
+            ("Prune", &mut intent.prune),
+        ])?;
         Ok(intent)
     }
 
@@ -167,16 +164,15 @@ impl Intent {
     }
 }
 
-/// Checks the type byte of a query payload, and reads the rest.
+/// Checks the type byte of a payload, and reads the rest.
 fn read_payload<T>(
     bytes: &Bytes,
     kind: u8,
     what: &'static str,
     read: impl FnOnce(&mut Reader) -> Result<T, WireError>,
 ) -> Result<T, WireError> {
-    match bytes.first() {
-        Some(&first) if first == kind => read(&mut Reader::new(bytes.slice(1..))),
-        Some(&found) => Err(WireError::UnknownType { what, found }),
-        None => Err(WireError::Empty),
+    match Reader::after_type(bytes)? {
+        (found, mut reader) if found == kind => read(&mut reader),
+        (found, _) => Err(WireError::UnknownType { what, found }),
     }
 }

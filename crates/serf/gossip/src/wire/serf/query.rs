@@ -9,7 +9,7 @@ use super::LamportTime;
 use crate::name::Name;
 use crate::wire::WireError;
 use crate::wire::message::write_address;
-use crate::wire::msgpack::{Reader, Writer};
+use crate::wire::msgpack::{Reader, With, Writer, write_raw};
 
 /// Maximum number of filters in a query.
 const FILTERS_MAX: usize = 1024;
@@ -63,54 +63,27 @@ pub struct Query {
 impl Query {
     pub(super) fn read(reader: &mut Reader) -> Result<Query, WireError> {
         let mut query = Query::default();
-        let fields = [
-            "LTime",
-            "ID",
-            "Addr",
-            "Port",
-            "SourceNode",
-            "Filters",
-            "Flags",
-            "RelayFactor",
-            "Timeout",
-            "Name",
-            "Payload",
-        ];
-        reader.structure(&fields, |reader, field| {
-            match field {
-                "LTime" => query.ltime = LamportTime::read(reader, "LTime")?,
-                "ID" => query.id = reader.uint("ID")?,
-                "Addr" => query.addr = reader.address()?,
-                "Port" => query.port = reader.uint("Port")?,
-                "SourceNode" => query.source_node = reader.name()?,
-                "Filters" => query.filters = reader.list("filters", FILTERS_MAX, Reader::raw)?,
-                "Flags" => query.flags = QueryFlags(reader.uint("Flags")?),
-                "RelayFactor" => query.relay_factor = reader.uint("RelayFactor")?,
-                // A negative timeout means that no time is left.
-                "Timeout" => {
-                    let nanos = u64::try_from(reader.int("Timeout")?).unwrap_or(0);
-                    query.timeout = Duration::from_nanos(nanos);
-                }
-                "Name" => query.name = reader.name()?,
-                _ => query.payload = reader.raw()?,
-            }
-            Ok(())
-        })?;
+        let filters = |reader: &mut Reader| reader.list("filters", FILTERS_MAX, Reader::raw);
+        reader.fields(&mut [
+            ("LTime", &mut query.ltime.0),
+            ("ID", &mut query.id),
+            ("Addr", &mut query.addr),
+            ("Port", &mut query.port),
+            ("SourceNode", &mut query.source_node),
+            ("Filters", &mut With(&mut query.filters, filters)),
+            ("Flags", &mut query.flags.0),
+            ("RelayFactor", &mut query.relay_factor),
+            ("Timeout", &mut query.timeout),
+            ("Name", &mut query.name),
+            ("Payload", &mut query.payload),
+        ])?;
         Ok(query)
     }
 
     pub(super) fn write(&self, writer: &mut Writer) {
         writer.map(11);
         write_address(writer.key("Addr"), self.addr);
-        writer.key("Filters");
-        if self.filters.is_empty() {
-            writer.nil();
-        } else {
-            writer.array(self.filters.len());
-            for filter in &self.filters {
-                writer.raw(filter);
-            }
-        }
+        writer.key("Filters").list_or_nil(&self.filters, write_raw);
         writer.key("Flags").uint(self.flags.0);
         writer.key("ID").uint(self.id);
         writer.key("LTime").uint(self.ltime.0);
@@ -119,8 +92,7 @@ impl Query {
         writer.key("Port").uint(self.port);
         writer.key("RelayFactor").uint(self.relay_factor);
         writer.key("SourceNode").raw(self.source_node.as_ref());
-        let nanos = i64::try_from(self.timeout.as_nanos()).unwrap_or(i64::MAX);
-        writer.key("Timeout").int(nanos);
+        writer.key("Timeout").timeout(self.timeout);
     }
 }
 
@@ -149,8 +121,7 @@ impl Filter {
     ///
     /// The filter is empty or invalid, or its type is unknown.
     pub fn decode(bytes: &Bytes) -> Result<Filter, WireError> {
-        let kind = *bytes.first().ok_or(WireError::Empty)?;
-        let mut reader = Reader::new(bytes.slice(1..));
+        let (kind, mut reader) = Reader::after_type(bytes)?;
         match kind {
             Filter::NODES => {
                 let nodes = reader.list("nodes of a filter", FILTER_NODES_MAX, Reader::name)?;
@@ -158,13 +129,7 @@ impl Filter {
             }
             Filter::TAG => {
                 let (mut tag, mut expression) = (Name::default(), Name::default());
-                reader.structure(&["Tag", "Expr"], |reader, field| {
-                    match field {
-                        "Tag" => tag = reader.name()?,
-                        _ => expression = reader.name()?,
-                    }
-                    Ok(())
-                })?;
+                reader.fields(&mut [("Tag", &mut tag), ("Expr", &mut expression)])?;
                 Ok(Filter::Tag { tag, expression })
             }
             found => Err(WireError::UnknownType {
@@ -180,10 +145,7 @@ impl Filter {
         match self {
             Filter::Nodes(nodes) => {
                 writer = Writer::with_type(Filter::NODES);
-                writer.array(nodes.len());
-                for node in nodes {
-                    writer.raw(node.as_ref());
-                }
+                writer.list(nodes, write_raw);
             }
             Filter::Tag { tag, expression } => {
                 writer = Writer::with_type(Filter::TAG);
@@ -214,17 +176,13 @@ pub struct QueryResponse {
 impl QueryResponse {
     pub(super) fn read(reader: &mut Reader) -> Result<QueryResponse, WireError> {
         let mut response = QueryResponse::default();
-        let fields = ["LTime", "ID", "From", "Flags", "Payload"];
-        reader.structure(&fields, |reader, field| {
-            match field {
-                "LTime" => response.ltime = LamportTime::read(reader, "LTime")?,
-                "ID" => response.id = reader.uint("ID")?,
-                "From" => response.from = reader.name()?,
-                "Flags" => response.flags = QueryFlags(reader.uint("Flags")?),
-                _ => response.payload = reader.raw()?,
-            }
-            Ok(())
-        })?;
+        reader.fields(&mut [
+            ("LTime", &mut response.ltime.0),
+            ("ID", &mut response.id),
+            ("From", &mut response.from),
+            ("Flags", &mut response.flags.0),
+            ("Payload", &mut response.payload),
+        ])?;
         Ok(response)
     }
 

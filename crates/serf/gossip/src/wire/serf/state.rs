@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::{LamportTime, kind};
 use crate::name::Name;
-use crate::wire::msgpack::{Reader, Writer};
+use crate::wire::msgpack::{Reader, Writer, write_raw};
 use crate::wire::{PUSH_PULL_NODES_MAX, WireError};
 
 /// Maximum number of event slots. Serf agents always send 512.
@@ -123,11 +123,11 @@ impl SerfState {
 
     pub(super) fn write(&self, writer: &mut Writer) {
         self.write_all_but_statuses(writer);
-        writer.key("StatusLTimes").map(self.status_ltimes.len());
-        for (name, ltime) in &self.status_ltimes {
-            writer.raw(name.as_ref());
-            writer.uint(ltime.0);
-        }
+        let ltimes = self
+            .status_ltimes
+            .iter()
+            .map(|(name, ltime)| (name, *ltime));
+        writer.verbatim(&EncodedStatusTimes::new(self.status_ltimes.len(), ltimes).0);
     }
 
     fn write_all_but_statuses(&self, writer: &mut Writer) {
@@ -141,10 +141,9 @@ impl SerfState {
             }
         }
         writer.key("LTime").uint(self.ltime.0);
-        writer.key("LeftMembers").array(self.left_members.len());
-        for name in &self.left_members {
-            writer.raw(name.as_ref());
-        }
+        writer
+            .key("LeftMembers")
+            .list(&self.left_members, write_raw);
         writer.key("QueryLTime").uint(self.query_ltime.0);
     }
 }
@@ -179,12 +178,6 @@ impl EventSlot {
 
 fn read_event(reader: &mut Reader) -> Result<(Name, Bytes), WireError> {
     let mut event = (Name::default(), Bytes::new());
-    reader.structure(&["Name", "Payload"], |reader, field| {
-        match field {
-            "Name" => event.0 = reader.name()?,
-            _ => event.1 = reader.raw()?,
-        }
-        Ok(())
-    })?;
+    reader.fields(&mut [("Name", &mut event.0), ("Payload", &mut event.1)])?;
     Ok(event)
 }
