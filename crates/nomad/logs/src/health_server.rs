@@ -1,5 +1,4 @@
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use http::{Request, Response, StatusCode};
@@ -13,6 +12,7 @@ use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tracing::{info, warn};
 
+use crate::clock::now;
 use crate::{CollectorStatus, Error};
 
 /// Maximum number of concurrent connections. Further clients wait.
@@ -66,10 +66,7 @@ pub(crate) async fn start(
 }
 
 fn respond(request: &Request<Incoming>, collector: &CollectorStatus) -> Response<Full<Bytes>> {
-    let now = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default()
-        .as_millis() as u64;
+    let now = now().0;
     let (status, text) = match request.uri().path() {
         "/metrics" => (StatusCode::OK, collector.metrics(now)),
         "/health" => match collector.problem(now) {

@@ -1,7 +1,7 @@
 //! Collects the logs of the Nomad tasks on a node.
 //!
 //! ```text
-//!   event stream ─┐               ┌─▶ OutDir: configuration for Vector, which reads the logs
+//!   event stream ─┐               ┌─▶ VectorOutput: configures Vector, which reads the logs
 //!                 ├─▶ Collector ──┤
 //!   lists ────────┘               └─▶ Shipper: reads the logs itself ─▶ Loki, …
 //! ```
@@ -12,36 +12,34 @@
 //!
 //! The collector reads and writes files most of the time, so it needs a separate thread and runtime.
 
+mod clock;
 mod collector;
 mod config;
 mod data_lock;
 pub mod direct;
 mod error;
-mod gaps;
 mod health_server;
-mod held_files;
-mod ignored_settings;
-mod import;
 mod last_lines;
-mod log_links;
+mod line_time;
+mod log_files;
 mod new_files;
-mod out_dir;
+mod node_tasks;
+mod publisher;
 mod read_progress;
 mod saved_state;
 mod sidecar;
+mod state_file;
 mod status;
 mod status_writer;
-mod templates;
 mod vector;
-mod vector_stall;
 mod watch;
 
-pub use collector::{Collector, Plan};
-pub use config::{Config, Layout, LogLevel, TimeSpan};
+pub use collector::Collector;
+pub use config::{Config, Imported, Layout, LogLevel, TimeSpan, import};
+pub use direct::{Gap, GapSource, Loss, LossReason};
 pub use error::Error;
-pub use gaps::{Gap, GapPublisher, GapSource, Loss, LossReason};
-pub use import::{Imported, import};
 pub use last_lines::{LastLinesConfig, LastLinesStatus};
-pub use out_dir::{FileChange, OutDir};
+pub use publisher::GapPublisher;
 pub use sidecar::Sidecar;
 pub use status::{CollectorStatus, RetainedAllocation, RunState};
+pub use vector::{FileChange, OutDir, Plan};

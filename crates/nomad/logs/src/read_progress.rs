@@ -1,11 +1,9 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata};
-use std::io;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use rustix::fs::{Mode, OFlags};
 use tidings_vector_config::{
     LogFile, Position, ReadProgress, TrackedAllocation, component_id, logs_dir, parse_checkpoints,
 };
@@ -13,36 +11,10 @@ use tracing::warn;
 
 use crate::Layout;
 use crate::direct::Positions;
+use crate::log_files::log_files;
 
 /// How much of a file's end is searched for a line feed, in bytes.
 const TAIL_BYTES_MAX: u64 = 1 << 20;
-
-/// The log files in a directory, with their metadata. Empty if it cannot be read.
-pub(crate) fn log_files(dir: &Path) -> Vec<(PathBuf, LogFile, Metadata)> {
-    try_log_files(dir).unwrap_or_default()
-}
-
-/// The log files in a directory, with their metadata.
-pub(crate) fn try_log_files(dir: &Path) -> io::Result<Vec<(PathBuf, LogFile, Metadata)>> {
-    let entries = fs::read_dir(dir)?;
-    let files = entries.filter_map(|entry| {
-        let entry = entry.ok()?;
-        let file = LogFile::parse(entry.file_name().to_str()?)?;
-        let metadata = entry.metadata().ok().filter(Metadata::is_file)?;
-        Some((entry.path(), file, metadata))
-    });
-    Ok(files.collect())
-}
-
-/// Opens a regular file only, because tasks can put links and FIFOs into the directory.
-pub(crate) fn open_log_file(path: &Path) -> io::Result<File> {
-    let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NOFOLLOW | OFlags::NONBLOCK;
-    let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
-    match file.metadata()?.is_file() {
-        true => Ok(file),
-        false => Err(io::ErrorKind::NotFound.into()),
-    }
-}
 
 /// The program that reads the logs, as the source of its positions.
 pub(crate) enum LogReader<'a> {

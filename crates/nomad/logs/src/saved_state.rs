@@ -4,10 +4,9 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use tidings_vector_config::Tracker;
-use tracing::warn;
 
 use crate::Error;
-use crate::out_dir::replace_file;
+use crate::state_file::{load_json, save_json};
 
 /// State that a restart must keep: allocations that Nomad may no longer list, and the names of the generated files.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -32,20 +31,13 @@ fn path(data_dir: &Path) -> PathBuf {
 impl SavedState {
     /// Loads the saved state. An invalid file is ignored with a warning, because Nomad still lists most allocations.
     pub(crate) fn load(data_dir: &Path) -> SavedState {
-        let path = path(data_dir);
-        let Ok(bytes) = fs::read(&path) else {
-            return SavedState::default();
-        };
-        serde_json::from_slice(&bytes).unwrap_or_else(|error| {
-            warn!(path = %path.display(), %error, "cannot read the saved state; unread logs of old tasks may be lost");
-            SavedState::default()
-        })
+        let warning = "cannot read the saved state; unread logs of old tasks may be lost";
+        load_json(&path(data_dir), warning).unwrap_or_default()
     }
 
     pub(crate) fn save(&self, data_dir: &Path) -> Result<(), Error> {
         fs::create_dir_all(data_dir).map_err(Error::file("create", data_dir))?;
-        let bytes = serde_json::to_vec(self).expect("all map keys are strings");
-        replace_file(&path(data_dir), &bytes)
+        save_json(&path(data_dir), self)
     }
 }
 

@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use crate::Error;
-use crate::read_progress::log_files;
+use crate::log_files::log_files;
 use crate::watch::AllocationUpdate;
 
 /// Interval of the search for log files of new tasks.

@@ -8,7 +8,7 @@ use crate::Error;
 use crate::data_lock::DataLock;
 use crate::direct::ShipperStatus;
 use crate::last_lines::LastLinesStatus;
-use crate::out_dir::replace_file;
+use crate::state_file::replace_file;
 
 /// Status of the collector, for `tidings logs status`, `/health` and `/metrics`. The JSON field names are released.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -7,7 +7,7 @@ use tidings_error_chain::error_chain;
 use tidings_rare_warning::warn_rarely;
 use tokio::time::sleep;
 
-use crate::collector::now;
+use crate::clock::now;
 use crate::direct::ShipperProbe;
 use crate::{CollectorStatus, Error, RunState};
 

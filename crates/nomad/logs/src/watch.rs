@@ -1,3 +1,4 @@
+use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
 use memchr::memmem;
@@ -5,6 +6,7 @@ use tidings_error_chain::error_chain;
 use tidings_nomad_client::{
     Allocation, Client, Error, EventQuery, EventStream, Message, Query, RetryDelay,
 };
+use tidings_pacing::with_jitter;
 use tidings_rare_warning::warn_rarely;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
@@ -16,8 +18,10 @@ const LIST_DELAY: Duration = Duration::from_millis(500);
 const NAMESPACES_WAIT: Duration = Duration::from_secs(60);
 /// Time limit for the namespaces before a stream is opened.
 const NAMESPACES_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time limit for the request for an allocation.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// News about the allocations of the node.
+/// An update about the allocations of the node.
 #[derive(Debug)]
 pub(crate) enum AllocationUpdate {
     /// An event about one allocation.
@@ -163,9 +167,9 @@ pub(crate) async fn watch_lists(
         }
         delay.reset();
         if was_streaming {
-            // With a random interval, nodes do not send their requests at the same time. If the stream ends, continue
-            // immediately.
-            let jittered = every.mul_f64(0.75 + 0.5 * random_fraction());
+            // With a random interval of ±25%, nodes do not send their requests at the same time. If the stream ends,
+            // continue immediately.
+            let jittered = with_jitter(every.mul_f64(1.25), 0.4, RandomState::new().hash_one(()));
             let _ = timeout(jittered, is_streaming.changed()).await;
         } else {
             sleep(LIST_DELAY).await;
@@ -176,10 +180,22 @@ pub(crate) async fn watch_lists(
     }
 }
 
-/// A number from 0 to 1, taken from the clock. This is random enough to spread the load.
-fn random_fraction() -> f64 {
-    let nanos = std::time::SystemTime::now()
-        .duration_since(std::time::UNIX_EPOCH)
-        .map_or(0, |now| now.subsec_nanos());
-    f64::from(nanos % 1_000_003) / 1_000_003.0
+/// Fetches an allocation with its job. Returns `event` without the job if Nomad does not respond in time.
+pub(crate) async fn fetch(nomad: Client, event: Allocation) -> Allocation {
+    let path = format!("/v1/allocation/{}", event.id);
+    match timeout(
+        FETCH_TIMEOUT,
+        nomad.get::<Allocation>(&path, &Query::default()),
+    )
+    .await
+    {
+        Ok(Ok(fetched)) if fetched.modify_index >= event.modify_index => fetched,
+        // The responding server has not applied the event yet, so take only the job from it.
+        Ok(Ok(fetched)) => {
+            let mut event = event;
+            event.job = fetched.job;
+            event
+        }
+        _ => event,
+    }
 }

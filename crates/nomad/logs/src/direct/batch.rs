@@ -5,10 +5,10 @@ use std::sync::Arc;
 use serde_json::{Map, Value, json};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
-use super::config::{DirectConfig, Target};
 use super::json::push_escaped;
 use super::targets::{OpenResource, OtlpEnvelope, push_row, row_prefix};
 use super::time_text::TimeText;
+use crate::config::{DirectConfig, Target};
 
 /// Bytes that end a request for Loki.
 const LOKI_END: &[u8] = b"]}]}";

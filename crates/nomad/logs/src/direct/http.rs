@@ -21,9 +21,9 @@ use tidings_tls::{
 use tokio::time::timeout;
 use url::Url;
 
-use super::config::{DirectConfig, invalid};
 use super::send_result::{Retry, SendResult, shortened};
 use crate::Error;
+use crate::config::{DirectConfig, invalid};
 
 /// Time limit for a request, including its response.
 const POST_TIMEOUT: Duration = Duration::from_secs(60);

@@ -10,20 +10,24 @@
 //! in their files and need no memory.
 
 mod batch;
-mod config;
+mod gap;
+mod gaps;
 mod http;
 mod json;
-mod line_time;
 mod positions;
 mod send_result;
 mod shipper;
 mod sink;
+mod status;
 mod tails;
 mod targets;
 mod time_text;
 
-pub use config::{DirectConfig, Target};
-pub(crate) use line_time::LineTime;
+pub use crate::config::{DirectConfig, Target};
+pub use gap::{Gap, GapSource, Loss, LossReason};
+pub(crate) use gaps::Gaps;
 pub use positions::Positions;
 pub(crate) use shipper::ShipperProbe;
-pub use shipper::{RunningShipper, ShippedTask, Shipper, ShipperStatus};
+pub use shipper::{RunningShipper, Shipper};
+pub use status::ShipperStatus;
+pub use tails::ShippedTask;

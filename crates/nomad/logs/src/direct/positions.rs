@@ -1,13 +1,11 @@
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use tracing::warn;
 
 use crate::Error;
-use crate::out_dir::replace_file;
+use crate::state_file::{load_json, save_json};
 
 /// How far the target has accepted each log file. The path identifies a file, because Nomad never reuses a name. Clones
 /// share the positions.
@@ -23,23 +21,16 @@ fn path(data_dir: &Path) -> PathBuf {
 impl Positions {
     /// Loads the saved positions. Without them, all files are shipped from their beginning, so that no line is lost.
     pub(crate) fn load(data_dir: &Path) -> Positions {
-        let path = path(data_dir);
-        let accepted = match fs::read(&path) {
-            Ok(bytes) => serde_json::from_slice(&bytes).unwrap_or_else(|error| {
-                warn!(path = %path.display(), %error, "cannot read the positions in log files; all logs are shipped again");
-                BTreeMap::new()
-            }),
-            Err(_) => BTreeMap::new(),
-        };
+        let warning = "cannot read the positions in log files; all logs are shipped again";
+        let accepted = load_json(&path(data_dir), warning).unwrap_or_default();
         Positions {
             accepted: Arc::new(Mutex::new(accepted)),
         }
     }
 
     pub(crate) fn save(&self, data_dir: &Path) -> Result<(), Error> {
-        let bytes = serde_json::to_vec(&*self.accepted.lock());
-        let bytes = bytes.map_err(|error| Error::file("write", &path(data_dir))(error.into()))?;
-        replace_file(&path(data_dir), &bytes)
+        // A copy, so that readers do not wait for the disk.
+        save_json(&path(data_dir), &self.all())
     }
 
     /// The position in a file. `None` if nothing was accepted.

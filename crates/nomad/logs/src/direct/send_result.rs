@@ -1,5 +1,10 @@
 use std::time::Duration;
 
+use tidings_pacing::Backoff;
+
+/// First and longest delay before refused lines are sent again.
+pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(250);
+pub(crate) const BACKOFF: Backoff = Backoff::new(RETRY_DELAY, Duration::from_secs(30));
 /// Longest delay that a target can request with `Retry-After`. Nomad deletes log files meanwhile.
 pub(crate) const RETRY_AFTER_MAX: Duration = Duration::from_secs(300);
 /// How much of an error message is kept.

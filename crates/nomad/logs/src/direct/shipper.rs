@@ -5,23 +5,23 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 use tidings_error_chain::error_chain;
-use tidings_pacing::{Backoff, with_jitter};
+use tidings_pacing::with_jitter;
 use tidings_rare_warning::warn_rarely;
-use tidings_vector_config::{NodeInfo, Task};
+use tidings_vector_config::NodeInfo;
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 use super::batch::Batch;
-use super::config::{DirectConfig, Target};
+use super::gaps::Gaps;
 use super::positions::Positions;
-use super::send_result::{RETRY_AFTER_MAX, Retry, SendResult, Unstored};
+use super::send_result::{BACKOFF, RETRY_AFTER_MAX, RETRY_DELAY, Retry, SendResult, Unstored};
 use super::sink::Sink;
-use super::tails::{LogTails, start_finder};
-use crate::collector::now;
-use crate::gaps::{Gap, Gaps};
+use super::status::ShipperStatus;
+use super::tails::{LogTails, ShippedTask, start_finder};
+use crate::clock::now;
+use crate::config::{DirectConfig, Target};
 use crate::{Config, Error};
 
 /// Interval of the checks for lines that have become complete or due without a change of their file.
@@ -34,63 +34,12 @@ const RESPONSE_MS_MAX: u64 = 5000;
 const STOP_GRACE: Duration = Duration::from_secs(10);
 /// After this many consecutive requests in which the target rejected every line, the status shows that as a problem.
 const REJECTED_REQUESTS_MAX: u32 = 3;
-/// First and longest delay before refused lines are sent again.
-const RETRY_DELAY: Duration = Duration::from_millis(250);
-pub(crate) const BACKOFF: Backoff = Backoff::new(RETRY_DELAY, Duration::from_secs(30));
 /// How many times the target may refuse a request before the lines of each file are sent alone.
 const REFUSALS_MAX: u32 = 4;
 /// After this many accepted requests, a size that was reduced is doubled, up to the configured one.
 const REQUESTS_BEFORE_RAISE: u32 = 64;
 /// Shortest length to which lines are cut because the target rejects them as too large, in bytes.
 const LINE_BYTES_MIN: usize = 1 << 10;
-
-/// A task whose logs are shipped.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ShippedTask {
-    /// The task.
-    pub task: Task,
-    /// Whether the task has ended or waits for a restart, so that its last line is complete.
-    pub ended: bool,
-}
-
-/// Status of the shipper, as part of the collector's status. The JSON field names are released.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct ShipperStatus {
-    /// Log files that are being read.
-    pub files: usize,
-    /// Lines that the target accepted.
-    pub lines: u64,
-    /// Size of the lines in accepted batches, in bytes.
-    pub bytes: u64,
-    /// Lines that the target rejected. They are not sent again.
-    #[serde(rename = "refused")]
-    pub rejected: u64,
-    /// Bytes in log files that the target has not accepted yet.
-    #[serde(rename = "behind")]
-    pub pending_bytes: u64,
-    /// Size of the deleted files that are kept open for the target.
-    pub deleted_bytes: u64,
-    /// Bytes that are known to be lost, also in earlier runs. The size of a file that was never seen is unknown.
-    #[serde(rename = "lost")]
-    pub lost_bytes: u64,
-    /// Log files that are lost wholly or in part, also in earlier runs.
-    pub lost_files: u64,
-    /// The latest losses, latest last.
-    pub gaps: Vec<Gap>,
-    /// Why an event about a loss is not on the timeline yet. Empty if there is no such problem.
-    pub gap_event_error: String,
-    /// Why a log file cannot be read, or the progress cannot be saved. Empty if there is no such problem.
-    pub file_error: String,
-    /// When the target last rejected every line of several requests, in Unix milliseconds. 0 if it has stored one since.
-    pub all_rejected_at: u64,
-    /// The latest error of the target. Empty if it has accepted a batch since.
-    pub error: String,
-    /// Since when the target has accepted no line, in Unix milliseconds. 0 if it accepts them.
-    pub failing_since: u64,
-    /// Log files whose lines the target refuses, while it accepts others.
-    pub refused_files: usize,
-}
 
 /// Reads the log files of tasks, and sends their lines to a target.
 pub struct Shipper {

@@ -7,10 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::batch::Batch;
-use super::config::{DirectConfig, Target};
 use super::send_result::SendResult;
 use super::targets::HttpSink;
 use crate::Error;
+use crate::config::{DirectConfig, Target};
 
 /// The target of batches.
 pub(crate) enum Sink {

@@ -9,8 +9,8 @@ use std::path::PathBuf;
 use tidings_vector_config::{LogFile, Stream, TaskKey, logs_dir};
 
 use super::config::LastLinesConfig;
+use crate::log_files::{log_files, open_log_file};
 use crate::new_files::NewFiles;
-use crate::read_progress::{log_files, open_log_file};
 
 /// The last lines can begin in the file before the newest one.
 const FILES_PER_STREAM: usize = 2;

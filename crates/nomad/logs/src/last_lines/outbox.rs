@@ -10,13 +10,12 @@ use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use tidings_error_chain::error_chain;
 use tidings_rare_warning::warn_rarely;
-use tracing::warn;
 
 use super::failure::Failure;
 use super::status::{DropReason, LastLinesStatus};
 use crate::error::Error;
-use crate::gaps::{GapPublisher, publish_in_time};
-use crate::out_dir::replace_file;
+use crate::publisher::{GapPublisher, publish_in_time};
+use crate::state_file::{load_json, save_json};
 
 /// Most events that wait for a timeline. The oldest are dropped.
 const WAITING_EVENTS_MAX: usize = 256;
@@ -111,10 +110,7 @@ impl Outbox {
         let created = DirBuilder::new().recursive(true).mode(0o700).create(&dir);
         created.map_err(Error::file("create", &dir))?;
         let path = dir.join("outbox.json");
-        let state = fs::read(&path).ok().and_then(|bytes| {
-            let report = |error: &_| warn!(path = %path.display(), %error, "cannot read the waiting last lines");
-            serde_json::from_slice(&bytes).inspect_err(report).ok()
-        });
+        let state = load_json(&path, "cannot read the waiting last lines");
         let state = state.unwrap_or_else(|| State {
             enabled_at: now_ms as i64 * 1_000_000,
             has_changed: true,
@@ -135,12 +131,11 @@ impl Outbox {
     /// Writes the file if it is outdated.
     pub(crate) fn save(&self) {
         let mut state = self.lock();
-        if std::mem::take(&mut state.has_changed) {
-            let bytes = serde_json::to_vec(&*state).expect("all map keys are strings");
-            if let Err(error) = replace_file(&self.path, &bytes) {
-                let error = error_chain(&error);
-                warn_rarely!(error, error, "cannot save the last lines of failed tasks");
-            }
+        if std::mem::take(&mut state.has_changed)
+            && let Err(error) = save_json(&self.path, &*state)
+        {
+            let error = error_chain(&error);
+            warn_rarely!(error, error, "cannot save the last lines of failed tasks");
         }
     }
 

@@ -7,7 +7,7 @@ use tempfile::TempDir;
 use tidings_vector_config::{CollectionRules, NodeInfo, Time, Tracker, logs_dir};
 
 use super::{LastLines, LastLinesConfig, SETTLE_MS};
-use crate::gaps::GapPublisher;
+use crate::publisher::GapPublisher;
 
 /// A node whose clock the test sets.
 struct Node {

@@ -6,8 +6,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
-use super::LogTails;
-use crate::direct::ShippedTask;
+use super::log_tails::{LogTails, ShippedTask};
 use crate::new_files::NewFiles;
 
 /// Interval at which the lengths of the files are observed. This is the precision of the times of lines.

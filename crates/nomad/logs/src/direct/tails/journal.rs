@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::growth::Growth;
 use crate::Error;
-use crate::out_dir::replace_file;
+use crate::state_file::replace_file;
 
 /// The journal is rewritten when it has grown by this many bytes more than its previous size.
 const SURPLUS_BYTES_MAX: usize = 1 << 20;

@@ -3,13 +3,13 @@ use std::os::unix::fs::FileExt as _;
 use std::time::Duration;
 
 use memchr::memrchr;
-use regex::bytes::Regex;
 
+use super::read_state::{LineFormat, Pause};
 use super::splitter::{Piece, Splitter};
-use super::stream::{END_DELAY, LogStream, StreamTask};
+use super::stream::{END_DELAY, LogStream};
 use super::tail::Tail;
 use crate::direct::batch::{Batch, Envelope, Line};
-use crate::direct::line_time::LineTime;
+use crate::line_time::LineTime;
 
 /// How much is read from one stream before the next one, in bytes. This fits into the cache of a CPU core.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -20,36 +20,6 @@ const PARTIAL_LINE_DELAY: Duration = Duration::from_secs(10);
 pub(super) const STOP_DELAY: Duration = Duration::from_millis(400);
 /// How long a message of several lines waits for a further one, as in the configuration for Vector.
 const MESSAGE_DELAY: Duration = Duration::from_secs(1);
-
-/// What the reader keeps of a stream between reads. An incomplete message is not kept in memory, but read again when its
-/// file has grown.
-#[derive(Default)]
-pub(super) struct ReadState {
-    /// The stream has no complete message until it changes, or its pause gets longer than this.
-    stalled: Option<Pause>,
-    /// Created by the first read, because many streams stay empty.
-    format: Option<Box<LineFormat>>,
-    /// The earliest time of a line in the latest batch, in nanoseconds since 1970.
-    pub(super) oldest_time: u64,
-}
-
-/// What ends because nothing was written for a while.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Pause {
-    None,
-    /// A message whose lines are complete.
-    Message,
-    /// Also a line without a line feed.
-    Line,
-}
-
-/// The compiled settings of a task.
-struct LineFormat {
-    start: Option<Regex>,
-    time: Option<LineTime>,
-    /// The envelope of the file that was read last, with its number.
-    envelope: Option<(u64, Envelope)>,
-}
 
 /// Reads the messages of streams into batches.
 pub(super) struct Reader {
@@ -71,26 +41,6 @@ struct Chunk {
     is_end: bool,
     /// Whether the last line continues in a third file.
     is_continued: bool,
-}
-
-impl ReadState {
-    /// Makes the reader look at the stream again.
-    pub(super) fn resume(&mut self) {
-        self.stalled = None;
-    }
-}
-
-impl LineFormat {
-    /// The collector has reported the invalid settings.
-    fn new(task: &StreamTask) -> Box<LineFormat> {
-        let settings = &task.settings;
-        let (start, format) = (settings.multiline.as_ref(), settings.time_format.as_ref());
-        Box::new(LineFormat {
-            start: start.and_then(|it| Regex::new(&it.start).ok()),
-            time: format.and_then(|it| LineTime::new(it, settings.time_pattern.as_deref()).ok()),
-            envelope: None,
-        })
-    }
 }
 
 impl Reader {
@@ -127,7 +77,7 @@ impl Reader {
             return false;
         }
         let format = stream.read.format.take();
-        let mut format = format.unwrap_or_else(|| LineFormat::new(task));
+        let mut format = format.unwrap_or_else(|| LineFormat::new(&task.settings));
         let bytes_max = task.settings.max_line_bytes.unwrap_or(usize::MAX);
         let splitter = Splitter {
             bytes_max: bytes_max.min(self.line_bytes_max),

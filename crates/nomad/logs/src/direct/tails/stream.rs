@@ -9,13 +9,12 @@ use tidings_vector_config::{Stream, TaskSettings};
 use tracing::info;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::Refusal;
 use super::growth::Growth;
-use super::reader::ReadState;
+use super::read_state::ReadState;
 use super::tail::Tail;
 use crate::direct::batch::now_nanos;
+use crate::direct::gap::{GapSource, Loss, LossReason};
 use crate::direct::positions::Positions;
-use crate::gaps::{GapSource, Loss, LossReason};
 
 /// How long the latest file of a stream stays open after its deletion and its last change. A program may still write it.
 const CLOSE_DELAY: Duration = Duration::from_secs(10);
@@ -54,6 +53,16 @@ pub(super) struct StreamTask {
     pub(super) fields: Box<str>,
     pub(super) stream: Stream,
     pub(super) settings: TaskSettings,
+}
+
+/// The target has refused lines of a stream. They are sent alone, so that they do not delay other streams.
+#[derive(Clone, Copy)]
+pub(super) struct Refusal {
+    /// How many times the target has refused lines that were sent alone.
+    pub(super) count: u32,
+    pub(super) retry_at: Instant,
+    /// Size of the next request for this stream. It decreases, so that at last, only the refused line waits.
+    pub(super) bytes_max: usize,
 }
 
 /// What has happened to the files of a stream.

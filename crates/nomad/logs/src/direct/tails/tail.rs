@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::growth::Growth;
-use crate::gaps::{Loss, LossReason};
-use crate::read_progress::open_log_file;
+use crate::direct::gap::{Loss, LossReason};
+use crate::log_files::open_log_file;
 
 /// A log file, and how far it was shipped.
 pub(super) struct Tail {

@@ -14,7 +14,7 @@ use serde_json::{Map, Value};
 use url::Url;
 
 use crate::Error;
-use crate::direct::config::{DirectConfig, invalid};
+use crate::config::{DirectConfig, invalid};
 use crate::direct::http::{HttpClient, Response, api_uri};
 use crate::direct::json::push_escaped;
 use crate::direct::send_result::{SendResult, Unstored};

@@ -10,10 +10,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::Uri;
 
-use super::config::{DirectConfig, Target};
 use super::http::{HttpClient, Response, api_uri};
 use super::send_result::SendResult;
 use crate::Error;
+use crate::config::{DirectConfig, Target};
 
 pub(crate) use clickhouse::{push_row, row_prefix};
 pub(crate) use otlp::{OpenResource, OtlpEnvelope};

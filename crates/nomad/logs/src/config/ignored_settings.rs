@@ -1,7 +1,7 @@
 use tidings_vector_config::Task;
 
 use crate::Config;
-use crate::direct::LineTime;
+use crate::line_time::LineTime;
 
 /// Describes the settings of a task that have no effect, or not all of it, with this configuration.
 pub(crate) fn ignored_settings(task: &Task, config: &Config) -> Vec<String> {

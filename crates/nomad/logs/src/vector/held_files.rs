@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tidings_vector_config::{LogFile, Time};
 
+use crate::log_files::raise_open_files_limit;
 use crate::new_files::NewFiles;
 
 /// How long a deleted file stays open. Vector searches for files every second, checks idle ones every 10 s, and forgets
@@ -37,17 +38,9 @@ struct HeldFile {
 impl HeldFiles {
     /// Raises the process's limit for open files to its maximum, and uses half of it.
     pub(crate) fn new() -> HeldFiles {
-        use rustix::process::{Resource, getrlimit, setrlimit};
-        let mut limit = getrlimit(Resource::Nofile);
-        limit.current = limit.maximum;
-        // If this fails, the current limit applies.
-        let _ = setrlimit(Resource::Nofile, limit);
-        let allowed = getrlimit(Resource::Nofile)
-            .current
-            .map_or(usize::MAX, |it| it as usize);
         HeldFiles {
             files: BTreeMap::new(),
-            files_max: HELD_FILES_MAX.min(allowed / 2),
+            files_max: HELD_FILES_MAX.min(raise_open_files_limit() / 2),
             new_files: NewFiles::new(),
         }
     }

@@ -7,6 +7,7 @@ use tidings_vector_config::Files;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::Error;
+use crate::state_file::{remove_file, replace_file};
 
 /// The directory from which Vector reads its configuration. It may contain other files, which are never changed or
 /// removed.
@@ -113,13 +114,8 @@ impl OutDir {
                     self.written.insert(name.clone(), Some(xxh3_128(bytes)));
                 }
                 FileChange::Remove(name) => {
-                    let path = self.path.join(name);
-                    match fs::remove_file(&path) {
-                        Err(error) if error.kind() != ErrorKind::NotFound => {
-                            return Err(Error::file("remove", &path)(error));
-                        }
-                        _ => self.written.remove(name),
-                    };
+                    remove_file(&self.path.join(name))?;
+                    self.written.remove(name);
                 }
             }
         }
@@ -130,16 +126,6 @@ impl OutDir {
 /// Recognizes a generated file by its name or contents, in case the saved state was lost.
 fn is_generated(name: &str, bytes: &[u8]) -> bool {
     is_table(name) || bytes.starts_with(b"# Written by tidings logs.")
-}
-
-/// Replaces or creates a file atomically. Does not flush it, because the collector writes it again after a crash of the
-/// machine. Vector ignores the name of the temporary file.
-pub(crate) fn replace_file(path: &Path, bytes: &[u8]) -> Result<(), Error> {
-    let mut name = path.file_name().unwrap_or_default().to_owned();
-    name.push(".new");
-    let temporary = path.with_file_name(name);
-    fs::write(&temporary, bytes).map_err(Error::file("write", &temporary))?;
-    fs::rename(&temporary, path).map_err(Error::file("replace", path))
 }
 
 #[cfg(test)]

@@ -10,7 +10,8 @@ use tokio::process::Command;
 use tokio::time::timeout;
 use tracing::warn;
 
-use crate::{Config, Error, OutDir};
+use super::out_dir::OutDir;
+use crate::{Config, Error};
 
 /// Time limit for `vector validate`.
 const VALIDATE_TIMEOUT: Duration = Duration::from_secs(30);

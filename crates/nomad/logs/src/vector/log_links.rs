@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use tidings_vector_config::{Task, logs_dir};
 
 use crate::Error;
+use crate::state_file::remove_file;
 
 /// How long Vector may take to load a changed table. With `--watch-config`, it waits for a second without changes. It
 /// searches for new rows of the in-memory table every two seconds.
@@ -64,13 +65,7 @@ impl LogLinks {
             .linked
             .extract_if(.., |id| !needed.contains(id.as_str()));
         for id in unneeded {
-            let link = self.dir.join(id);
-            match fs::remove_file(&link) {
-                Err(error) if error.kind() != ErrorKind::NotFound => {
-                    return Err(Error::file("remove", &link)(error));
-                }
-                _ => {}
-            }
+            remove_file(&self.dir.join(id))?;
         }
         Ok(())
     }

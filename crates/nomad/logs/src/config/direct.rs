@@ -8,7 +8,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tracing::warn;
 
-use crate::{Error, TimeSpan};
+use super::time_span::TimeSpan;
+use crate::Error;
 
 /// The table `[logs.direct]`.
 #[derive(Clone, Serialize, Deserialize)]
