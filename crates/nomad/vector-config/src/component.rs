@@ -12,6 +12,37 @@ pub(crate) struct Component {
     pub(crate) fields: Vec<(&'static str, Value)>,
 }
 
+impl Component {
+    /// A transform that runs a VRL program on each line.
+    pub(crate) fn remap(id: impl Into<String>, input: &str, program: String) -> Component {
+        Component::transform(
+            id.into(),
+            "remap",
+            input,
+            ("source", Value::Program(program)),
+        )
+    }
+
+    /// A transform that passes the lines that meet a VRL condition.
+    pub(crate) fn filter(id: impl Into<String>, input: &str, condition: &str) -> Component {
+        Component::transform(id.into(), "filter", input, ("condition", text(condition)))
+    }
+
+    fn transform(id: String, kind: &str, input: &str, code: (&'static str, Value)) -> Component {
+        let inputs = Value::List(vec![input.into()]);
+        Component {
+            kind: "transforms",
+            id,
+            fields: vec![("type", text(kind)), ("inputs", inputs), code],
+        }
+    }
+}
+
+/// A field's value that is a string.
+pub(crate) fn text(value: impl Into<String>) -> Value {
+    Value::Text(value.into())
+}
+
 pub(crate) enum Value {
     Text(String),
     Number(u64),

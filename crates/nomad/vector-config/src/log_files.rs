@@ -1,31 +1,6 @@
 use std::path::{Path, PathBuf};
 
-use serde::{Deserialize, Serialize};
-
-use crate::TaskKey;
-
-/// Output stream of a task.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Stream {
-    /// Standard output.
-    Stdout,
-    /// Standard error.
-    Stderr,
-}
-
-impl Stream {
-    /// Both streams.
-    pub const ALL: [Stream; 2] = [Stream::Stdout, Stream::Stderr];
-
-    /// Name in log files and fields.
-    pub fn name(self) -> &'static str {
-        match self {
-            Stream::Stdout => "stdout",
-            Stream::Stderr => "stderr",
-        }
-    }
-}
+use crate::{Stream, TaskKey};
 
 /// A log file of a task. Nomad names it `<task>.stdout.3`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

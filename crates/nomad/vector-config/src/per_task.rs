@@ -2,7 +2,7 @@ use std::fmt::Write as _;
 
 use serde_json::Value as Json;
 
-use crate::component::{Component, Value};
+use crate::component::{Component, Value, text};
 use crate::log_files::{escape_glob, log_patterns};
 use crate::quote::vrl_string;
 use crate::{Generator, Task, component_id};
@@ -26,15 +26,9 @@ pub(crate) fn components(generator: &Generator, task: &Task) -> [Component; 2] {
     let max_line_bytes = settings.max_line_bytes.unwrap_or(generator.max_line_bytes);
     let mut fields = file_source(include, exclude, max_line_bytes);
     if let Some(multiline) = &settings.multiline {
-        fields.push((
-            "multiline.start_pattern",
-            Value::Text(multiline.start.clone()),
-        ));
-        fields.push((
-            "multiline.condition_pattern",
-            Value::Text(multiline.start.clone()),
-        ));
-        fields.push(("multiline.mode", Value::Text("halt_before".into())));
+        fields.push(("multiline.start_pattern", text(&multiline.start)));
+        fields.push(("multiline.condition_pattern", text(&multiline.start)));
+        fields.push(("multiline.mode", text("halt_before")));
         fields.push(("multiline.timeout_ms", Value::Number(1000)));
     }
     let source = Component {
@@ -42,18 +36,11 @@ pub(crate) fn components(generator: &Generator, task: &Task) -> [Component; 2] {
         id: format!("source_{id}"),
         fields,
     };
-    let transform = Component {
-        kind: "transforms",
-        fields: vec![
-            ("type", Value::Text("remap".into())),
-            ("inputs", Value::List(vec![source.id.clone()])),
-            (
-                "source",
-                Value::Program(program(task, generator.with_stream)),
-            ),
-        ],
-        id: format!("task_{id}"),
-    };
+    let transform = Component::remap(
+        format!("task_{id}"),
+        &source.id,
+        program(task, generator.with_stream),
+    );
     [source, transform]
 }
 
@@ -67,15 +54,7 @@ pub(crate) fn placeholder(generator: &Generator) -> [Component; 2] {
         id: "source_nomad_alloc_none".into(),
         fields: file_source(vec![no_file], Vec::new(), generator.max_line_bytes),
     };
-    let transform = Component {
-        kind: "transforms",
-        id: "task_nomad_alloc_none".into(),
-        fields: vec![
-            ("type", Value::Text("remap".into())),
-            ("inputs", Value::List(vec![source.id.clone()])),
-            ("source", Value::Program(".nomad = {}\n".into())),
-        ],
-    };
+    let transform = Component::remap("task_nomad_alloc_none", &source.id, ".nomad = {}\n".into());
     [source, transform]
 }
 
@@ -86,20 +65,14 @@ pub(crate) fn file_source(
     exclude: Vec<String>,
     max_line_bytes: usize,
 ) -> Vec<(&'static str, Value)> {
-    let mut fields = vec![
-        ("type", Value::Text("file".into())),
-        ("include", Value::List(include)),
-    ];
+    let mut fields = vec![("type", text("file")), ("include", Value::List(include))];
     if !exclude.is_empty() {
         fields.push(("exclude", Value::List(exclude)));
     }
-    fields.push(("line_delimiter", Value::Text("\n".into())));
+    fields.push(("line_delimiter", text("\n")));
     fields.push(("max_line_bytes", Value::Number(max_line_bytes as u64)));
-    fields.push(("read_from", Value::Text("beginning".into())));
-    fields.push((
-        "fingerprint.strategy",
-        Value::Text("device_and_inode".into()),
-    ));
+    fields.push(("read_from", text("beginning")));
+    fields.push(("fingerprint.strategy", text("device_and_inode")));
     fields
 }
 

@@ -3,7 +3,7 @@ use std::path::Path;
 
 use serde_json::{Map, Value as Json};
 
-use crate::component::{Component, Value};
+use crate::component::{Component, Value, text};
 use crate::log_files::escape_glob;
 use crate::per_task::file_source;
 use crate::quote::vrl_string;
@@ -50,15 +50,7 @@ pub(crate) fn components(generator: &Generator, kind: TableKind, file: &Path) ->
             generator.max_line_bytes,
         ),
     };
-    let transform = Component {
-        kind: "transforms",
-        id: "task_nomad_allocs".into(),
-        fields: vec![
-            ("type", Value::Text("remap".into())),
-            ("inputs", Value::List(vec![source.id.clone()])),
-            ("source", Value::Program(program(generator, kind))),
-        ],
-    };
+    let transform = Component::remap("task_nomad_allocs", &source.id, program(generator, kind));
     let mut components = match kind {
         TableKind::Csv => csv_table(file),
         TableKind::Memory => memory_table(file),
@@ -72,12 +64,9 @@ fn csv_table(file: &Path) -> Vec<Component> {
         kind: "enrichment_tables",
         id: TABLE.into(),
         fields: vec![
-            ("type", Value::Text("file".into())),
-            (
-                "file.path",
-                Value::Text(file.to_string_lossy().into_owned()),
-            ),
-            ("file.encoding.type", Value::Text("csv".into())),
+            ("type", text("file")),
+            ("file.path", text(file.to_string_lossy())),
+            ("file.encoding.type", text("csv")),
         ],
     }]
 }
@@ -89,38 +78,28 @@ fn memory_table(file: &Path) -> Vec<Component> {
         kind: "sources",
         id: "source_nomad_rows".into(),
         fields: vec![
-            ("type", Value::Text("file".into())),
+            ("type", text("file")),
             (
                 "include",
                 Value::List(vec![escape_glob(&file.to_string_lossy())]),
             ),
-            ("read_from", Value::Text("beginning".into())),
+            ("read_from", text("beginning")),
             ("ignore_checkpoints", Value::Flag(true)),
             ("max_line_bytes", Value::Number(1 << 20)),
             ("glob_minimum_cooldown_ms", Value::Number(250)),
-            (
-                "fingerprint.strategy",
-                Value::Text("device_and_inode".into()),
-            ),
+            ("fingerprint.strategy", text("device_and_inode")),
         ],
     };
-    let parsed = Component {
-        kind: "transforms",
-        id: "nomad_rows_parsed".into(),
-        fields: vec![
-            ("type", Value::Text("remap".into())),
-            ("inputs", Value::List(vec![rows.id.clone()])),
-            (
-                "source",
-                Value::Program(". = object!(parse_json!(.message))\n".into()),
-            ),
-        ],
-    };
+    let parsed = Component::remap(
+        "nomad_rows_parsed",
+        &rows.id,
+        ". = object!(parse_json!(.message))\n".into(),
+    );
     let table = Component {
         kind: "enrichment_tables",
         id: TABLE.into(),
         fields: vec![
-            ("type", Value::Text("memory".into())),
+            ("type", text("memory")),
             ("inputs", Value::List(vec![parsed.id.clone()])),
             ("ttl", Value::Number(ROW_TTL_SECONDS)),
         ],
