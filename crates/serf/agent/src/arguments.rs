@@ -78,22 +78,6 @@ const FLAGS: [(&str, Flag); 30] = [
     ("tags-file", Flag::String("tags_file")),
 ];
 
-/// The boolean values that Go accepts.
-const BOOL_VALUES: [(&str, bool); 12] = [
-    ("1", true),
-    ("t", true),
-    ("T", true),
-    ("true", true),
-    ("TRUE", true),
-    ("True", true),
-    ("0", false),
-    ("f", false),
-    ("F", false),
-    ("false", false),
-    ("FALSE", false),
-    ("False", false),
-];
-
 /// Parses the command line. As in Go, parsing stops at the first argument that is not a flag.
 pub(crate) fn parse(
     arguments: impl IntoIterator<Item = String>,
@@ -204,9 +188,13 @@ impl Flag {
     }
 }
 
+/// Parses the boolean values that Go accepts.
 fn parse_bool(value: &str) -> Option<bool> {
-    let found = BOOL_VALUES.iter().find(|(text, _)| *text == value);
-    found.map(|(_, value)| *value)
+    match value {
+        "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
+        "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
+        _ => None,
+    }
 }
 
 fn object(key: &str, value: Value) -> Value {

@@ -41,10 +41,7 @@ pub fn run_command(arguments: impl IntoIterator<Item = String>) -> i32 {
             runtime.shutdown_background();
             code
         }
-        Err(error) => {
-            print_status(format_args!("Error starting the agent: {error}"));
-            1
-        }
+        Err(error) => fail(format_args!("Error starting the agent: {error}")),
     }
 }
 
@@ -72,25 +69,18 @@ async fn run(arguments: &[String]) -> i32 {
     };
     let log = match Log::install(plan.log_level) {
         Ok(log) => log,
-        Err(error) => {
-            print_status(format_args!("Error setting up the log: {error}"));
-            return 1;
-        }
+        Err(error) => return fail(format_args!("Error setting up the log: {error}")),
     };
     plan.log = log.buffer.clone();
     let settings = &plan.settings;
     if settings.enable_syslog
         && let Err(error) = syslog::start(&settings.syslog_facility, plan.log_level, &log.buffer)
     {
-        print_status(format_args!("Syslog setup failed: {}", go_io_error(&error)));
-        return 1;
+        return fail(format_args!("Syslog setup failed: {}", go_io_error(&error)));
     }
     let mut signals = match Signals::install() {
         Ok(signals) => signals,
-        Err(error) => {
-            print_status(format_args!("Error installing signal handlers: {error}"));
-            return 1;
-        }
+        Err(error) => return fail(format_args!("Error installing signal handlers: {error}")),
     };
     print_status("Starting Serf agent...");
     let started = async {
@@ -102,10 +92,7 @@ async fn run(arguments: &[String]) -> i32 {
     };
     let agent = match started.await {
         Ok(agent) => agent,
-        Err(error) => {
-            print_status(error);
-            return 1;
-        }
+        Err(error) => return fail(error),
     };
     print_status("Starting Serf agent RPC...");
     print_summary(&agent).await;
@@ -120,6 +107,12 @@ async fn run(arguments: &[String]) -> i32 {
     run_until_stopped(&agent, &log, &mut signals, arguments).await
 }
 
+/// Prints an error, and returns the exit code for it.
+fn fail(error: impl std::fmt::Display) -> i32 {
+    print_status(error);
+    1
+}
+
 /// Reads the command line and the configuration files. Prints errors, and returns the exit code in this case.
 fn read(arguments: &[String]) -> Result<Plan, i32> {
     let arguments = arguments::parse(arguments.iter().cloned()).map_err(|error| match error {
@@ -132,18 +125,11 @@ fn read(arguments: &[String]) -> Result<Plan, i32> {
             print_status(USAGE);
             1
         }
-        ArgumentsError::Value(why) => {
-            print_status(format_args!("Error: {why}"));
-            1
-        }
+        ArgumentsError::Value(why) => fail(format_args!("Error: {why}")),
     })?;
-    let failed = |error: &dyn std::fmt::Display| {
-        print_status(error);
-        1
-    };
-    let mut layers = read_layers(&arguments.config_paths).map_err(|error| failed(&error))?;
+    let mut layers = read_layers(&arguments.config_paths).map_err(fail)?;
     merge(&mut layers, arguments.layer);
-    let plan = settings(layers).plan().map_err(|error| failed(&error))?;
+    let plan = settings(layers).plan().map_err(fail)?;
     plan.notes.iter().for_each(print_status);
     Ok(plan)
 }
@@ -246,10 +232,7 @@ async fn run_until_stopped(
 async fn on_stopped(agent: &SerfAgent, reason: &StopReason) -> i32 {
     agent.stop().await;
     match reason {
-        StopReason::Failed(why) => {
-            print_status(format_args!("Error: {why}"));
-            1
-        }
+        StopReason::Failed(why) => fail(format_args!("Error: {why}")),
         _ => 0,
     }
 }

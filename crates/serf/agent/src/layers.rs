@@ -29,7 +29,7 @@ enum Type {
 }
 
 /// The configuration keys and their types.
-const KEYS: [(&str, Type); 43] = [
+const KEYS: [(&str, Type); 41] = [
     ("node_name", Type::String),
     ("role", Type::String),
     ("disable_coordinates", Type::Bool),
@@ -71,16 +71,14 @@ const KEYS: [(&str, Type); 43] = [
     ("statsd_addr", Type::String),
     ("broadcast_timeout", Type::Duration),
     ("validate_node_names", Type::Bool),
-    // In the section `mdns`.
+];
+
+/// The keys of the section `mdns`.
+const MDNS_KEYS: [(&str, Type); 3] = [
+    ("interface", Type::String),
     ("disable_ipv4", Type::Bool),
     ("disable_ipv6", Type::Bool),
 ];
-
-/// Number of keys outside the section `mdns`.
-const TOP_KEYS: usize = 41;
-
-/// The keys of the section `mdns`.
-const MDNS_KEYS: [&str; 3] = ["interface", "disable_ipv4", "disable_ipv6"];
 
 /// A configuration file cannot be read. The messages are those of Serf agents, except for syntax errors in JSON.
 #[derive(Debug, Error)]
@@ -179,8 +177,7 @@ fn decode(text: &[u8]) -> Result<Layer, String> {
         other => return Err(format!("'' expected a map, got '{}'", go_kind(&other))),
     };
     let mut errors = Vec::new();
-    let keys: Vec<_> = KEYS[..TOP_KEYS].iter().map(|(key, _)| *key).collect();
-    let layer = check_keys(layer, "", &keys, &mut errors);
+    let layer = check_keys(layer, "", &KEYS, &mut errors);
     if !errors.is_empty() {
         errors.sort();
         let lines: String = errors.iter().map(|error| format!("\n* {error}")).collect();
@@ -196,11 +193,16 @@ fn decode(text: &[u8]) -> Result<Layer, String> {
 }
 
 /// Validates the keys and values of a layer. Returns it without empty values, and with the keys in lower case.
-fn check_keys(layer: Layer, section: &str, keys: &[&str], errors: &mut Vec<String>) -> Layer {
+fn check_keys(
+    layer: Layer,
+    section: &str,
+    keys: &[(&str, Type)],
+    errors: &mut Vec<String>,
+) -> Layer {
     let mut unknown = Vec::new();
     let mut known = Layer::new();
     for (name, value) in layer {
-        let Some(key) = keys.iter().find(|key| key.eq_ignore_ascii_case(&name)) else {
+        let Some((key, kind)) = keys.iter().find(|(key, _)| key.eq_ignore_ascii_case(&name)) else {
             unknown.push(name);
             continue;
         };
@@ -208,7 +210,7 @@ fn check_keys(layer: Layer, section: &str, keys: &[&str], errors: &mut Vec<Strin
             "" => (*key).to_owned(),
             section => format!("{section}.{key}"),
         };
-        if let Some(value) = check_value(value, &path, type_of(key), errors) {
+        if let Some(value) = check_value(value, &path, *kind, errors) {
             known.insert((*key).to_owned(), value);
         }
     }
@@ -218,11 +220,6 @@ fn check_keys(layer: Layer, section: &str, keys: &[&str], errors: &mut Vec<Strin
         errors.push(format!("'{section}' has invalid keys: {unknown}"));
     }
     known
-}
-
-fn type_of(key: &str) -> Type {
-    let found = KEYS.iter().find(|(name, _)| *name == key);
-    found.map_or(Type::String, |(_, kind)| *kind)
 }
 
 /// Validates a value. Returns `None` if it is empty or invalid.
@@ -441,7 +438,7 @@ mod tests {
 
     #[test]
     fn every_key_changes_a_setting() {
-        for (key, kind) in &KEYS[..TOP_KEYS] {
+        for (key, kind) in &KEYS {
             let value = match kind {
                 Type::String => "x".into(),
                 Type::Duration => "7s".into(),
