@@ -13,7 +13,7 @@ use tidings_gossip::wire::serf::Tags;
 use tidings_gossip::wire::{KeyringError, Versions};
 
 use crate::discovery::Discovery;
-use crate::events::{Subscriber, Subscription, SubscriptionMode};
+use crate::pool::{Subscriber, Subscription, SubscriptionMode};
 
 /// Default port of Serf agents (serf: agent config `DefaultBindPort`).
 pub const DEFAULT_PORT: u16 = 7946;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidings_gossip::Time;
 use tracing::warn;
 
-use crate::pool::PoolStats;
+use crate::reports::PoolStats;
 
 /// Minimum time between two checks (serf: config.go `QueueCheckInterval`).
 const INTERVAL: Duration = Duration::from_secs(30);
@@ -35,96 +35,69 @@ impl CounterLog {
                 warn!(target: "serf", "{queue} queue depth: {depth}");
             }
         }
-        let previous = counters(&self.previous);
-        for ((layer, problem, count), (.., previous)) in counters(&stats).into_iter().zip(previous)
-        {
-            let new = count.saturating_sub(previous);
-            match layer {
-                _ if new == 0 => {}
-                Layer::Serf => warn!(target: "serf", "{problem}: {new}"),
-                Layer::Memberlist => warn!(target: "memberlist", "{problem}: {new}"),
-            }
+        for (problem, new) in increases(serf_counters, &self.previous, &stats) {
+            warn!(target: "serf", "{problem}: {new}");
+        }
+        for (problem, new) in increases(memberlist_counters, &self.previous, &stats) {
+            warn!(target: "memberlist", "{problem}: {new}");
         }
         self.previous = stats;
     }
 }
 
-/// The log target, as in Serf agents.
-#[derive(Clone, Copy)]
-enum Layer {
-    Serf,
-    Memberlist,
+/// Descriptions of problems, with their counts.
+type Counts = Vec<(&'static str, u64)>;
+
+/// The counters that have increased, and by how much.
+fn increases(counters: fn(&PoolStats) -> Counts, before: &PoolStats, now: &PoolStats) -> Counts {
+    let pairs = counters(now).into_iter().zip(counters(before));
+    let new = pairs.map(|((problem, now), (_, before))| (problem, now.saturating_sub(before)));
+    new.filter(|(_, new)| *new > 0).collect()
 }
 
-fn counters(stats: &PoolStats) -> [(Layer, &'static str, u64); 18] {
-    use Layer::{Memberlist, Serf};
-    let PoolStats {
-        serf, swim, node, ..
-    } = stats;
-    [
-        (Serf, "received old events", serf.events_too_old),
-        (Serf, "received old queries", serf.queries_too_old),
-        (Serf, "invalid messages", serf.messages_rejected),
+fn serf_counters(PoolStats { serf, node, .. }: &PoolStats) -> Counts {
+    vec![
+        ("received old events", serf.events_too_old),
+        ("received old queries", serf.queries_too_old),
+        ("invalid messages", serf.messages_rejected),
         (
-            Serf,
             "events rejected: too many with the same Lamport time",
             serf.events_rejected,
         ),
         (
-            Serf,
             "queries rejected: too many with the same Lamport time",
             serf.queries_rejected,
         ),
+        ("messages dropped from full queues", serf.queue_dropped),
+        ("replies for non-running queries", serf.unexpected_responses),
         (
-            Serf,
-            "messages dropped from full queues",
-            serf.queue_dropped,
-        ),
-        (
-            Serf,
-            "replies for non-running queries",
-            serf.unexpected_responses,
-        ),
-        (
-            Serf,
             "query replies dropped because the caller read too slowly",
             node.replies_dropped,
         ),
-        (Memberlist, "invalid datagrams", swim.datagrams_rejected),
-        (Memberlist, "invalid parts of datagrams", swim.parts_dropped),
-        (Memberlist, "invalid messages", swim.messages_ignored),
+    ]
+}
+
+fn memberlist_counters(PoolStats { swim, node, .. }: &PoolStats) -> Counts {
+    vec![
+        ("invalid datagrams", swim.datagrams_rejected),
+        ("invalid parts of datagrams", swim.parts_dropped),
+        ("invalid messages", swim.messages_ignored),
+        ("members rejected: too many", swim.members_rejected),
+        ("streams rejected: too many", swim.streams_rejected),
         (
-            Memberlist,
-            "members rejected: too many",
-            swim.members_rejected,
-        ),
-        (
-            Memberlist,
-            "streams rejected: too many",
-            swim.streams_rejected,
-        ),
-        (
-            Memberlist,
             "state syncs rejected: incompatible protocol versions",
             swim.merges_rejected,
         ),
         (
-            Memberlist,
             "members that respond over TCP but not over UDP: the network may be misconfigured",
             swim.probes_answered_on_streams,
         ),
         (
-            Memberlist,
             "datagrams dropped: the socket's buffer is full",
             node.datagrams_dropped,
         ),
+        ("datagrams that could not be sent", node.sends_failed),
         (
-            Memberlist,
-            "datagrams that could not be sent",
-            node.sends_failed,
-        ),
-        (
-            Memberlist,
             "streams closed: the write queue is full",
             node.streams_overflowed,
         ),

@@ -7,7 +7,7 @@ use thiserror::Error;
 use tidings_gossip::Name;
 use tidings_gossip::serf::MemberChange;
 
-use crate::events::PoolEvent;
+use crate::pool::PoolEvent;
 
 /// Selects one kind of event, or all: `member-join`, `member-leave`, `member-failed`, `member-update`, `member-reap`,
 /// `user`, `user:NAME`, `query`, `query:NAME`, `*`.

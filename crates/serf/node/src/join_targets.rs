@@ -2,7 +2,37 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use crate::pool::{JoinOutcome, JoinResult};
+/// The result of a join.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct JoinOutcome {
+    /// Number of addresses that were joined successfully. If it is 0, the join failed.
+    pub contacted: usize,
+    /// The other addresses as the caller gave them, each with an error message worded as in Serf: `Failed to join
+    /// 127.0.0.1: dial tcp 127.0.0.1:1: connect: connection refused`.
+    pub failures: Vec<(String, String)>,
+}
+
+impl JoinOutcome {
+    /// The error message of a failed join, as Serf agents format it. `None` if at least one address was joined.
+    pub fn error(&self) -> Option<String> {
+        if self.contacted > 0 || self.failures.is_empty() {
+            return None;
+        }
+        let errors = match self.failures.len() {
+            1 => "1 error occurred:".to_owned(),
+            count => format!("{count} errors occurred:"),
+        };
+        let lines = self.failures.iter().map(|(_, why)| format!("\n\t* {why}"));
+        Some(errors + &lines.collect::<String>() + "\n\n")
+    }
+}
+
+/// The result of a join, by resolved address.
+#[derive(Debug, Default)]
+pub(crate) struct JoinResult {
+    pub(crate) contacted: usize,
+    pub(crate) failures: Vec<(SocketAddr, String)>,
+}
 
 /// An address to join.
 #[derive(Debug)]
@@ -32,15 +62,11 @@ async fn look_up(given: &str, default_port: u16) -> Result<Vec<SocketAddr>, Stri
     if let Ok(ip) = host.parse::<IpAddr>() {
         return Ok(vec![SocketAddr::new(ip, port)]);
     }
-    match tokio::net::lookup_host((host, port)).await {
-        Ok(found) => {
-            let found: Vec<_> = found.collect();
-            match found.is_empty() {
-                true => Err(format!("lookup {host}: no such host")),
-                false => Ok(found),
-            }
-        }
-        Err(_) => Err(format!("lookup {host}: no such host")),
+    let found = tokio::net::lookup_host((host, port)).await;
+    let found: Vec<_> = found.into_iter().flatten().collect();
+    match found.is_empty() {
+        true => Err(format!("lookup {host}: no such host")),
+        false => Ok(found),
     }
 }
 

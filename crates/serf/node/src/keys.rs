@@ -10,7 +10,8 @@ use tidings_gossip::wire::{Keyring, KeyringError};
 use tracing::{error, info, warn};
 
 use crate::node::Node;
-use crate::pool::{KeyOperation, KeysError, KeysReport, Pool, QueryReplies, QueryReply, Request};
+use crate::pool::{Pool, Request};
+use crate::reports::{KeyOperation, KeysError, KeysReport, QueryReplies, QueryReply};
 
 /// Queries with this prefix are reserved for Serf itself.
 const INTERNAL: &[u8] = b"_serf_";

@@ -14,7 +14,6 @@ mod config;
 mod counter_log;
 mod discovery;
 mod event_filter;
-mod events;
 mod join_targets;
 mod keyring_file;
 mod keys;
@@ -22,6 +21,7 @@ mod list_members;
 mod node;
 mod pool;
 mod rejoin;
+mod reports;
 mod requests;
 mod snapshot;
 mod sockets;
@@ -32,9 +32,10 @@ mod subscribers;
 pub use config::{DEFAULT_PORT, EVENT_BYTES_LIMIT, InitialSubscribers, PoolConfig, StartError};
 pub use discovery::Discovery;
 pub use event_filter::{EventFilter, EventFilterError};
-pub use events::{PoolEvent, PoolQuery, Subscription, SubscriptionMode};
-pub use pool::{
-    JoinOutcome, KeyOperation, KeysError, KeysReport, NodeCounters, Pool, PoolStats, PoolStopped,
-    QueryReplies, QueryReply, StopReason,
+pub use join_targets::JoinOutcome;
+pub use pool::{Pool, PoolEvent, PoolQuery, PoolStopped, Subscription, SubscriptionMode};
+pub use reports::{
+    KeyOperation, KeysError, KeysReport, NodeCounters, PoolStats, QueryReplies, QueryReply,
+    StopReason,
 };
 pub use sockets::PoolSockets;

@@ -27,11 +27,10 @@ use tokio::time::{Instant, sleep_until};
 use tracing::{error, info, warn};
 
 use crate::counter_log::CounterLog;
-use crate::events::PoolQuery;
+use crate::join_targets::JoinResult;
 use crate::keyring_file::KeyringFile;
-use crate::pool::{
-    JoinResult, NodeCounters, PoolChannels, QueryReply, Request, StopReason, WeakPool,
-};
+use crate::pool::{PoolChannels, PoolQuery, Request, WeakPool};
+use crate::reports::{NodeCounters, QueryReply, StopReason};
 use crate::snapshot::SnapshotWriter;
 use crate::streams::Streams;
 use crate::subscribers::Subscribers;

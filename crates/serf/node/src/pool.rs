@@ -1,30 +1,31 @@
-//! The handle of a running node.
+//! The handle of a running node, and the events that it subscribes to. A query in an event has a handle, to respond.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use bytes::Bytes;
 use thiserror::Error;
 use tidings_gossip::Name;
 use tidings_gossip::serf::{
-    EventError, QueryError, QueryParams, ReceivedQuery, RespondError, SerfCounters, SerfMember,
+    EventError, MemberChange, QueryError, QueryParams, ReceivedQuery, RespondError, SerfMember,
 };
-use tidings_gossip::swim;
 use tidings_gossip::wire::serf::{Coordinate, LamportTime, Tags, TagsError, UserEvent};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tracing::warn;
 
-use crate::events::{Subscriber, Subscription, SubscriptionMode};
-use crate::join_targets::resolve;
+use crate::join_targets::{JoinOutcome, JoinResult, resolve};
 use crate::keyring_file;
+use crate::reports::{PoolStats, QueryReplies, StopReason};
 
 /// A handle of a running node. Clones are handles of the same node, which stops when the last one is dropped.
 ///
 /// Each method sends a request to the node and waits for the result. This takes almost no time unless the method's
-/// description says otherwise.
+/// description says otherwise. It fails with [`PoolStopped`] if the node has stopped.
 #[derive(Clone, Debug)]
 pub struct Pool {
     inner: Arc<Inner>,
@@ -50,165 +51,10 @@ impl WeakPool {
     }
 }
 
-/// Why a node has stopped.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum StopReason {
-    /// The node has left the pool on request.
-    Left,
-    /// The node was stopped without leaving. The other members will detect it as failed.
-    Stopped,
-    /// Another node has the same name, and most members know that one by it. Serf agents exit with code 0 in this
-    /// case.
-    NameTaken {
-        /// Number of members that voted.
-        votes: usize,
-        /// Number of members that know this node by the name.
-        votes_for_us: usize,
-    },
-    /// A socket failed permanently.
-    Failed(String),
-}
-
 /// The node has stopped and accepts no more requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("the node has left its pool and stopped")]
 pub struct PoolStopped;
-
-/// The result of a join.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct JoinOutcome {
-    /// Number of addresses that were joined successfully. If it is 0, the join failed.
-    pub contacted: usize,
-    /// The other addresses as the caller gave them, each with an error message worded as in Serf: `Failed to join
-    /// 127.0.0.1: dial tcp 127.0.0.1:1: connect: connection refused`.
-    pub failures: Vec<(String, String)>,
-}
-
-impl JoinOutcome {
-    /// The error message of a failed join, as Serf agents format it. `None` if at least one address was joined.
-    pub fn error(&self) -> Option<String> {
-        if self.contacted > 0 || self.failures.is_empty() {
-            return None;
-        }
-        let errors = match self.failures.len() {
-            1 => "1 error occurred:".to_owned(),
-            count => format!("{count} errors occurred:"),
-        };
-        let lines = self.failures.iter().map(|(_, why)| format!("\n\t* {why}"));
-        Some(errors + &lines.collect::<String>() + "\n\n")
-    }
-}
-
-/// A reply to a query.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum QueryReply {
-    /// This member has received the query.
-    Ack(Name),
-    /// This member has responded with this payload.
-    Response(Name, Bytes),
-}
-
-/// The replies to a query.
-#[derive(Debug)]
-pub struct QueryReplies {
-    /// Lamport time of the query.
-    pub ltime: LamportTime,
-    /// Receives the replies. It ends when the query times out.
-    pub receiver: mpsc::Receiver<QueryReply>,
-}
-
-/// An operation on the keyrings of all members. Keys are raw bytes, not base64.
-#[derive(Clone, PartialEq, Eq)]
-pub enum KeyOperation {
-    /// Adds a key, with which members can then decrypt.
-    Install(Vec<u8>),
-    /// Makes an installed key the primary one, with which members encrypt.
-    Use(Vec<u8>),
-    /// Removes a key.
-    Remove(Vec<u8>),
-    /// Lists the installed keys.
-    List,
-}
-
-/// The combined responses of all members to a [`KeyOperation`] (serf: keymanager.go `KeyResponse`).
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct KeysReport {
-    /// Messages by member name, mostly the reasons of failures.
-    pub messages: BTreeMap<Name, Name>,
-    /// Number of members that have each key, by the key in base64.
-    pub keys: BTreeMap<Name, usize>,
-    /// Number of members that have each key as their primary key.
-    pub primary: BTreeMap<Name, usize>,
-    /// Number of members in the pool.
-    pub nodes: usize,
-    /// Number of members that responded.
-    pub responses: usize,
-    /// Number of members that reported a failure.
-    pub errors: usize,
-}
-
-/// A [`KeyOperation`] did not succeed on all members.
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("{message}")]
-pub struct KeysError {
-    /// The error message, worded as in Serf: `1/2 nodes reported failure`.
-    pub message: String,
-    /// The responses of the members.
-    pub report: KeysReport,
-}
-
-/// Counts failures of the sockets and the snapshot file, and messages that were dropped because a queue was full.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct NodeCounters {
-    /// Datagrams that were dropped because the socket's buffer was full.
-    pub datagrams_dropped: u64,
-    /// Datagrams that the operating system rejected, for example because there is no route to the address.
-    pub sends_failed: u64,
-    /// Failed attempts to receive a datagram.
-    pub receives_failed: u64,
-    /// Failed attempts to accept a stream.
-    pub accepts_failed: u64,
-    /// Streams that were closed because their write queue was full.
-    pub streams_overflowed: u64,
-    /// Replies to this node's queries that were dropped because the caller read too slowly.
-    pub replies_dropped: u64,
-    /// Failed attempts to write the snapshot.
-    pub snapshot_failures: u64,
-}
-
-/// Statistics of a node.
-#[derive(Clone, Debug, Default)]
-pub struct PoolStats {
-    /// Number of members, including those that failed or left.
-    pub members: usize,
-    /// Number of failed members.
-    pub failed: usize,
-    /// Number of members that left.
-    pub left: usize,
-    /// Health score of memberlist. 0 is healthy.
-    pub health_score: u32,
-    /// The Lamport clocks of members, user events and queries.
-    pub clocks: [LamportTime; 3],
-    /// Lengths of the broadcast queues for intents, queries and user events.
-    pub queues: [usize; 3],
-    /// Whether messages are encrypted.
-    pub encrypted: bool,
-    /// How often the node's network coordinate became invalid and was reset.
-    pub coordinate_resets: u64,
-    /// Messages that the Serf layer dropped or rejected.
-    pub serf: SerfCounters,
-    /// Messages that the memberlist layer dropped or rejected.
-    pub swim: swim::Counters,
-    /// Failures of the sockets and the snapshot file.
-    pub node: NodeCounters,
-}
-
-/// The result of a join, by resolved address.
-#[derive(Debug, Default)]
-pub(crate) struct JoinResult {
-    pub(crate) contacted: usize,
-    pub(crate) failures: Vec<(SocketAddr, String)>,
-}
 
 /// A request to the node. The result is sent through the `oneshot` channel.
 #[derive(Debug)]
@@ -330,28 +176,16 @@ impl Pool {
     }
 
     /// Returns all members by name, including those that failed or left.
-    ///
-    /// # Errors
-    ///
-    /// The node has stopped.
     pub async fn members(&self) -> Result<Vec<SerfMember>, PoolStopped> {
         self.request(Request::Members).await
     }
 
     /// Returns the statistics of the node.
-    ///
-    /// # Errors
-    ///
-    /// The node has stopped.
     pub async fn stats(&self) -> Result<PoolStats, PoolStopped> {
         self.request(Request::Stats).await
     }
 
     /// Whether a keyring file has exactly the keys that this node uses, with the same primary key.
-    ///
-    /// # Errors
-    ///
-    /// The node has stopped.
     pub async fn uses_keys_of(&self, path: PathBuf) -> Result<bool, PoolStopped> {
         let used = self.request(Request::OwnKeys).await?;
         let read = tokio::task::spawn_blocking(move || keyring_file::read(&path)).await;
@@ -363,10 +197,6 @@ impl Pool {
     }
 
     /// Returns the network coordinate of a member, or `None` if it is not known yet.
-    ///
-    /// # Errors
-    ///
-    /// The node has stopped.
     pub async fn coordinate(&self, node: Name) -> Result<Option<Coordinate>, PoolStopped> {
         self.request(|result| Request::Coordinate(node, result))
             .await
@@ -376,10 +206,6 @@ impl Pool {
     ///
     /// An address has the form `[NAME/]HOST[:PORT]`. The default port is that of this node. With `replay`, events from
     /// before the join are delivered as well.
-    ///
-    /// # Errors
-    ///
-    /// The node has stopped.
     pub async fn join(
         &self,
         addresses: Vec<String>,
@@ -441,10 +267,6 @@ impl Pool {
     }
 
     /// Marks a failed member as left. With `prune`, it is removed from the list of members immediately.
-    ///
-    /// # Errors
-    ///
-    /// The node has stopped.
     pub async fn force_leave(&self, node: Name, prune: bool) -> Result<(), PoolStopped> {
         self.request(|result| Request::ForceLeave {
             node,
@@ -458,7 +280,7 @@ impl Pool {
     ///
     /// # Errors
     ///
-    /// The node has stopped. The inner error: the event is too long.
+    /// The inner error: the event is too long.
     pub async fn send_event(
         &self,
         name: Name,
@@ -478,7 +300,7 @@ impl Pool {
     ///
     /// # Errors
     ///
-    /// The node has stopped. The inner error: the event is too long.
+    /// The inner error: the event is too long.
     pub async fn prepare_event(
         &self,
         name: Name,
@@ -493,10 +315,6 @@ impl Pool {
     }
 
     /// Sends the result of [`prepare_event`](Pool::prepare_event) to all members.
-    ///
-    /// # Errors
-    ///
-    /// The node has stopped.
     pub async fn send_prepared_event(&self, event: UserEvent) -> Result<(), PoolStopped> {
         self.request(|result| Request::SendPreparedEvent { event, result })
             .await
@@ -506,7 +324,7 @@ impl Pool {
     ///
     /// # Errors
     ///
-    /// The node has stopped. The inner error: the query is invalid, or too many are running.
+    /// The inner error: the query is invalid, or too many are running.
     pub async fn query(
         &self,
         params: QueryParams,
@@ -519,7 +337,7 @@ impl Pool {
     ///
     /// # Errors
     ///
-    /// The node has stopped. The inner error: the tags are too long.
+    /// The inner error: the tags are too long.
     pub async fn change_tags(
         &self,
         set: Tags,
@@ -534,10 +352,6 @@ impl Pool {
     }
 
     /// Subscribes to all events from now on. The subscription's queue has room for `queue_max` events.
-    ///
-    /// # Errors
-    ///
-    /// The node has stopped.
     pub async fn subscribe(
         &self,
         mode: SubscriptionMode,
@@ -582,13 +396,134 @@ impl Pool {
     }
 }
 
-impl std::fmt::Debug for KeyOperation {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            KeyOperation::Install(_) => "Install",
-            KeyOperation::Use(_) => "Use",
-            KeyOperation::Remove(_) => "Remove",
-            KeyOperation::List => "List",
-        })
+/// Deadline of a query whose own deadline is too far in the future for the clock.
+const DEADLINE_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
+
+/// An event in the pool.
+#[derive(Debug)]
+pub enum PoolEvent {
+    /// Members have changed.
+    Members {
+        /// How they have changed.
+        change: MemberChange,
+        /// The members after the change.
+        members: Vec<SerfMember>,
+    },
+    /// A user event, from this node or another.
+    User(UserEvent),
+    /// A query that this node should respond to.
+    Query(PoolQuery),
+}
+
+/// When a subscriber receives events.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SubscriptionMode {
+    /// Each event immediately.
+    Immediate,
+    /// As Serf agents deliver them to handlers and clients. Of the user events with the same name that arrive within
+    /// three seconds, only the last one is delivered, if their sender allows it. Members that change in the same way
+    /// are delivered as one event.
+    Coalesced,
+}
+
+/// A query from the pool. It can have several subscribers; the first response is sent.
+#[derive(Clone, Debug)]
+pub struct PoolQuery {
+    received: ReceivedQuery,
+    pool: Pool,
+    is_answered: Arc<AtomicBool>,
+}
+
+impl PoolQuery {
+    pub(crate) fn new(received: ReceivedQuery, pool: Pool) -> PoolQuery {
+        PoolQuery {
+            received,
+            pool,
+            is_answered: Arc::default(),
+        }
+    }
+
+    /// The query with its sender and its deadline.
+    pub fn received(&self) -> &ReceivedQuery {
+        &self.received
+    }
+
+    /// When the sender stops waiting for responses.
+    pub fn deadline(&self) -> std::time::Instant {
+        let since_start = self.received.deadline.since_zero();
+        let started = self.pool.started();
+        let deadline = started.checked_add(since_start);
+        let deadline = deadline.unwrap_or_else(|| started + DEADLINE_MAX);
+        deadline.into_std()
+    }
+
+    /// Responds to the query.
+    ///
+    /// # Errors
+    ///
+    /// The query already has a response, its deadline has passed, or the response is too long. If it is too long,
+    /// another one can be sent.
+    pub async fn respond(&self, payload: Bytes) -> Result<(), RespondError> {
+        if self.is_answered.swap(true, Ordering::AcqRel) {
+            return Err(RespondError::AlreadySent);
+        }
+        let sent = self.pool.respond(self.received.clone(), payload).await;
+        if sent.is_err() {
+            self.is_answered.store(false, Ordering::Release);
+        }
+        sent
+    }
+}
+
+/// Receives the events of a pool. Dropping it ends the subscription.
+///
+/// The node never waits for a subscriber. It drops events that do not fit in the subscriber's queue, and counts them.
+#[derive(Debug)]
+pub struct Subscription {
+    events: mpsc::Receiver<Arc<PoolEvent>>,
+    missed: Arc<AtomicU64>,
+}
+
+impl Subscription {
+    /// Returns the next event, or `None` after the node has stopped and all events were received.
+    pub async fn next(&mut self) -> Option<Arc<PoolEvent>> {
+        self.events.recv().await
+    }
+
+    /// How many events were dropped because the queue was full.
+    pub fn missed(&self) -> u64 {
+        self.missed.load(Ordering::Relaxed)
+    }
+}
+
+/// The sending end of a [`Subscription`].
+#[derive(Debug)]
+pub(crate) struct Subscriber {
+    events: mpsc::Sender<Arc<PoolEvent>>,
+    missed: Arc<AtomicU64>,
+}
+
+impl Subscriber {
+    /// Creates a subscription whose queue has this length.
+    pub(crate) fn new(queue_max: usize) -> (Subscriber, Subscription) {
+        let (sender, events) = mpsc::channel(queue_max);
+        let missed = Arc::<AtomicU64>::default();
+        let subscriber = Subscriber {
+            events: sender,
+            missed: Arc::clone(&missed),
+        };
+        (subscriber, Subscription { events, missed })
+    }
+
+    /// Queues an event. Returns whether the subscription still exists.
+    pub(crate) fn send(&self, event: &Arc<PoolEvent>) -> bool {
+        match self.events.try_send(Arc::clone(event)) {
+            Ok(()) => true,
+            Err(mpsc::error::TrySendError::Full(_)) => {
+                self.missed.fetch_add(1, Ordering::Relaxed);
+                true
+            }
+            Err(mpsc::error::TrySendError::Closed(_)) => false,
+        }
     }
 }

@@ -8,8 +8,10 @@ use tidings_gossip::serf::{ReceivedQuery, RespondError, SerfCommand, SerfOutput}
 use tidings_gossip::wire::serf::{LamportTime, MemberStatus, Tags, TagsError};
 use tokio::sync::mpsc;
 
+use crate::join_targets::JoinResult;
 use crate::node::{Join, Node};
-use crate::pool::{JoinResult, NodeCounters, PoolStats, QueryReplies, Request, StopReason};
+use crate::pool::Request;
+use crate::reports::{NodeCounters, PoolStats, QueryReplies, StopReason};
 use crate::snapshot::SnapshotWriter;
 
 /// Maximum number of unread replies to one query. All members of a pool of this size may respond at once.

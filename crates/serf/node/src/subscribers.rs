@@ -9,7 +9,7 @@ use tidings_gossip::serf::{
 };
 use tidings_gossip::wire::serf::UserEvent;
 
-use crate::events::{PoolEvent, PoolQuery, Subscriber, SubscriptionMode};
+use crate::pool::{PoolEvent, PoolQuery, Subscriber, SubscriptionMode};
 
 /// All subscribers of a node.
 #[derive(Debug, Default)]

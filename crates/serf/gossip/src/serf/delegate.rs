@@ -9,7 +9,7 @@ use bytes::Bytes;
 use super::clock::LamportClock;
 use super::coordinate::CoordinateClient;
 use super::event_buffer::{EventBuffer, InsertOutcome};
-use super::io::SerfOutput;
+use super::io::{SerfCounters, SerfOutput};
 use super::query_buffer::{QueryBuffer, RunningQueries};
 use super::reliable_events::{Context, ReliableEvents};
 use super::roster::{IntentOutcome, Roster, RosterEvent};
@@ -24,29 +24,6 @@ use crate::wire::serf::{
 
 /// Maximum length of each broadcast queue (serf: config.go `MaxQueueDepth`).
 pub const QUEUE_MAX: usize = 4096;
-
-/// Numbers of dropped or rejected messages since the start.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct SerfCounters {
-    /// Messages that are invalid or have an impossible Lamport time.
-    pub messages_rejected: u64,
-    /// User events whose Lamport time is older than the event buffer, or older than the minimum time.
-    pub events_too_old: u64,
-    /// User events whose slot in the event buffer is full.
-    pub events_rejected: u64,
-    /// Messages dropped from full broadcast queues.
-    pub queue_dropped: u64,
-    /// Queries whose Lamport time is older than the query buffer, or older than the minimum time.
-    pub queries_too_old: u64,
-    /// Queries whose slot in the query buffer is full.
-    pub queries_rejected: u64,
-    /// Responses to queries that have ended or never existed.
-    pub unexpected_responses: u64,
-    /// Events of tidings nodes that this node missed and that no member has any more.
-    pub events_lost: u64,
-    /// Long payloads that this node did not request.
-    pub payloads_rejected: u64,
-}
 
 /// Serf's state. Implements memberlist's [`Delegate`].
 #[derive(Debug)]

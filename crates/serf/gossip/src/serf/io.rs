@@ -6,12 +6,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use thiserror::Error;
 
-use super::query::{QUERY_BYTES_MAX, RESPONSE_BYTES_MAX, ReceivedQuery};
 use super::roster::RosterEvent;
 use crate::name::Name;
 use crate::swim::{self, ConfigError, Output};
+use crate::time::Time;
 use crate::wire::Alive;
-use crate::wire::serf::{LamportTime, Tags, TagsError, UserEvent};
+use crate::wire::serf::{LamportTime, Query, Tags, TagsError, UserEvent};
+
+/// Default limit for an encoded query (serf: config.go `QuerySizeLimit`).
+pub const QUERY_BYTES_MAX: usize = 1024;
+
+/// Default limit for an encoded response, including its relay header (serf: config.go `QueryResponseSizeLimit`).
+pub const RESPONSE_BYTES_MAX: usize = 1024;
 
 /// Intervals and timeouts of Serf (serf: config.go `DefaultConfig`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -199,4 +205,36 @@ pub enum SerfOutput {
     },
     /// The node has left the pool, and the process may exit.
     LeaveFinished,
+}
+
+/// A query for this node. [`Serf::respond`](super::Serf::respond) consumes it, so each query has one response.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReceivedQuery {
+    /// The query.
+    pub query: Query,
+    /// Later responses are ignored.
+    pub deadline: Time,
+}
+
+/// Numbers of dropped or rejected messages since the start.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SerfCounters {
+    /// Messages that are invalid or have an impossible Lamport time.
+    pub messages_rejected: u64,
+    /// User events whose Lamport time is older than the event buffer, or older than the minimum time.
+    pub events_too_old: u64,
+    /// User events whose slot in the event buffer is full.
+    pub events_rejected: u64,
+    /// Messages dropped from full broadcast queues.
+    pub queue_dropped: u64,
+    /// Queries whose Lamport time is older than the query buffer, or older than the minimum time.
+    pub queries_too_old: u64,
+    /// Queries whose slot in the query buffer is full.
+    pub queries_rejected: u64,
+    /// Responses to queries that have ended or never existed.
+    pub unexpected_responses: u64,
+    /// Events of tidings nodes that this node missed and that no member has any more.
+    pub events_lost: u64,
+    /// Long payloads that this node did not request.
+    pub payloads_rejected: u64,
 }

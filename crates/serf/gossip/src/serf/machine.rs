@@ -8,10 +8,13 @@ use bytes::Bytes;
 
 use super::clock::LamportClock;
 use super::coordinate::CoordinateClient;
-use super::delegate::{SerfCounters, SerfDelegate, has_extension};
+use super::delegate::{SerfDelegate, has_extension};
 use super::event_buffer::EventBuffer;
-use super::io::{EventError, SerfCommand, SerfConfig, SerfConfigError, SerfOutput, SerfTiming};
-use super::query::{QueryError, QueryParams, ReceivedQuery, RespondError};
+use super::io::{
+    EventError, ReceivedQuery, SerfCommand, SerfConfig, SerfConfigError, SerfCounters, SerfOutput,
+    SerfTiming,
+};
+use super::query::{QueryError, QueryParams, RespondError};
 use super::query_buffer::{QueryBuffer, RunningQueries};
 use super::reliable_events::{PAYLOAD_BYTES_MAX, Recipient, ReliableEvents};
 use super::roster::{Roster, SerfMember};

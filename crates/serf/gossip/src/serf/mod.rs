@@ -29,11 +29,12 @@ mod snapshot;
 
 pub use coalesce::{MemberEventCoalescer, UserEventCoalescer};
 pub use coordinate::distance;
-pub use delegate::{QUEUE_MAX, SerfCounters};
-pub use io::{EventError, SerfCommand, SerfConfig, SerfConfigError, SerfOutput, SerfTiming};
-pub use machine::{ConvergedPool, Serf};
-pub use query::{
-    QUERY_BYTES_MAX, QueryError, QueryParams, RESPONSE_BYTES_MAX, ReceivedQuery, RespondError,
+pub use delegate::QUEUE_MAX;
+pub use io::{
+    EventError, QUERY_BYTES_MAX, RESPONSE_BYTES_MAX, ReceivedQuery, SerfCommand, SerfConfig,
+    SerfConfigError, SerfCounters, SerfOutput, SerfTiming,
 };
+pub use machine::{ConvergedPool, Serf};
+pub use query::{QueryError, QueryParams, RespondError};
 pub use roster::{MemberChange, Roster, RosterEvent, SerfMember};
 pub use snapshot::{Snapshot, SnapshotLine};

@@ -11,7 +11,7 @@ use thiserror::Error;
 
 use super::delegate::SerfDelegate;
 use super::event_buffer::InsertOutcome;
-use super::io::SerfOutput;
+use super::io::{ReceivedQuery, SerfOutput};
 use super::query_buffer::{RunningQuery, matches_filters};
 use super::roster::SerfMember;
 use crate::name::Name;
@@ -20,12 +20,6 @@ use crate::wire::serf::{
     ConflictResponse, Filter, LamportTime, MemberRecord, MemberStatus, Query, QueryFlags,
     QueryResponse, Relay, SerfMessage, Tags,
 };
-
-/// Default limit for an encoded query (serf: config.go `QuerySizeLimit`).
-pub const QUERY_BYTES_MAX: usize = 1024;
-
-/// Default limit for an encoded response, including its relay header (serf: config.go `QueryResponseSizeLimit`).
-pub const RESPONSE_BYTES_MAX: usize = 1024;
 
 /// Maximum number of this node's queries that run at the same time.
 const RUNNING_MAX: usize = 1024;
@@ -57,15 +51,6 @@ pub struct QueryParams {
     pub relay_factor: u8,
     /// How long to wait for responses. The default depends on the size of the pool.
     pub timeout: Option<Duration>,
-}
-
-/// A query for this node. [`Serf::respond`](super::Serf::respond) consumes it, so each query has one response.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ReceivedQuery {
-    /// The query.
-    pub query: Query,
-    /// Later responses are ignored.
-    pub deadline: Time,
 }
 
 /// Why a query was not sent. The messages are those of Serf agents.

@@ -23,6 +23,7 @@ mod broadcast;
 mod dissemination;
 mod io;
 mod members;
+mod pending;
 mod probe;
 mod rules;
 mod streams;
@@ -49,8 +50,7 @@ use crate::wire::serf::META_BYTES_MAX;
 use crate::wire::{Keyring, Message, Source, Versions, decode_packet};
 use awareness::Awareness;
 pub(crate) use members::Members;
-use probe::{Probe, ProxyPing};
-use streams::{Join, Stream};
+use pending::{Join, Probe, ProxyPing, Stream};
 use suspicion::Suspicion;
 use timers::{Timer, Timers};
 

@@ -13,10 +13,9 @@ use std::net::SocketAddr;
 
 use super::dissemination::supports_crc;
 use super::io::{Delegate, Output};
+use super::pending::{Probe, ProxyPing};
 use super::timers::Timer;
 use super::{NAME_BYTES_MAX, Swim};
-use crate::name::Name;
-use crate::time::Time;
 use crate::wire::{Ack, FailureReport, IndirectPing, Message, Ping, State};
 
 /// Maximum number of pings that this node sends on behalf of others at the same time. If a switch fails in a pool of
@@ -28,33 +27,6 @@ const PROTOCOL_WITH_STREAM_PING: u8 = 3;
 
 /// Helpers send nacks from this protocol version on.
 const PROTOCOL_WITH_NACK: u8 = 4;
-
-/// A running probe.
-#[derive(Debug)]
-pub(super) struct Probe {
-    seq: u32,
-    node: Name,
-    sent: Time,
-    deadline: Time,
-    /// Whether the probe timeout has expired and indirect pings were sent.
-    is_indirect: bool,
-    nacks_expected: u32,
-    nacks: u32,
-    acked_on_stream: bool,
-    /// The timers for the probe timeout and the deadline.
-    timers: [(Time, u64); 2],
-}
-
-/// A ping that this node sends on behalf of another.
-#[derive(Debug)]
-pub(super) struct ProxyPing {
-    /// Address of the requester.
-    to: SocketAddr,
-    /// Sequence number of the request.
-    seq: u32,
-    /// Whether the requester wants a nack if there is no ack.
-    nack: bool,
-}
 
 impl Swim {
     /// Probes the next member, and schedules the next probe.

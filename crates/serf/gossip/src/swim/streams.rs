@@ -3,13 +3,13 @@
 //! A node responds to a push/pull before it checks the request, like memberlist. The requester then detects any
 //! incompatibility itself.
 
-use std::collections::VecDeque;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
 
 use super::Swim;
 use super::io::{Delegate, Output, StreamEvent, StreamId};
+use super::pending::{Join, Purpose, Stream};
 use super::timers::Timer;
 use crate::name::Name;
 use crate::time::Time;
@@ -26,36 +26,6 @@ const STREAMS_DIALED_MAX: usize = 256;
 
 /// Number of addresses of one join that are contacted at the same time.
 const JOIN_AT_ONCE: usize = 8;
-
-/// A stream that is open or being opened.
-#[derive(Debug)]
-pub(super) struct Stream {
-    peer: SocketAddr,
-    purpose: Purpose,
-    reader: StreamReader,
-}
-
-/// The purpose of a stream.
-#[derive(Debug)]
-enum Purpose {
-    /// A peer has opened the stream. Its first message determines the purpose.
-    Accepted,
-    /// Exchange the full state, to join a pool or to synchronize.
-    PushPull { join: Option<u64> },
-    /// Probe a member.
-    Ping { seq: u32, node: Name },
-    /// Send a message of the delegate.
-    Message(Bytes),
-}
-
-/// A running join.
-#[derive(Debug, Default)]
-pub(super) struct Join {
-    waiting: VecDeque<SocketAddr>,
-    under_way: usize,
-    contacted: usize,
-    failures: Vec<(SocketAddr, String)>,
-}
 
 impl Swim {
     pub(super) fn join(&mut self, join: u64, addresses: Vec<SocketAddr>) {

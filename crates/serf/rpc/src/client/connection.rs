@@ -15,7 +15,7 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::codec::FramedRead;
 
-use super::ClientError;
+use super::error::ClientError;
 use crate::wire::{QueryRecord, Request, ResponseHeader, ValueDecoder, WireValue as _};
 
 /// Maximum length of one value. Each member of a pool needs about 200 bytes, and a large pool has many.

@@ -7,7 +7,7 @@ use tidings_go_format::go_io_error;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
-use super::ClientError;
+use super::error::ClientError;
 
 /// Connects to `HOST:PORT`. Tries the addresses of the host one after the other, each with this timeout.
 pub(super) async fn dial(

@@ -7,8 +7,8 @@ use std::task::{Context, Poll, ready};
 
 use futures_util::Stream;
 
-use super::ClientError;
 use super::connection::{Connection, RecordBytes};
+use super::error::ClientError;
 use crate::wire::{Request, WireValue};
 
 /// A stream of records. It ends when the connection closes. Dropping it makes the agent stop the stream.

@@ -13,9 +13,9 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::codec::FramedRead;
 use tracing::{error, warn};
 
-use super::Shared;
 use super::outgoing::{self, Outgoing};
 use super::session::{Session, SessionEnd};
+use super::shared::Shared;
 use crate::wire::{
     Command, DecodeError, RequestHeader, ResponseHeader, ValueDecoder, WireError, WireValue as _,
 };

@@ -16,6 +16,7 @@ mod outgoing;
 mod pending_queries;
 mod records;
 mod session;
+mod shared;
 
 use std::io;
 use std::net::SocketAddr;
@@ -35,6 +36,7 @@ pub use config::RpcConfig;
 
 use crate::log::LogBuffer;
 use log_throttle::LogThrottle;
+use shared::Shared;
 
 /// How long running requests may take after the shutdown has begun.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -49,19 +51,6 @@ const REJECTIONS_MAX: usize = 32;
 #[derive(Debug)]
 pub struct RpcServer {
     shared: Arc<Shared>,
-}
-
-/// State that all connections share.
-#[derive(Debug)]
-struct Shared {
-    pool: Pool,
-    logs: LogBuffer,
-    agent_info: AgentInfo,
-    config: RpcConfig,
-    /// The current key. That in `config` is only the first one.
-    auth_key: watch::Sender<String>,
-    /// Cancelled when the server shuts down.
-    stop: CancellationToken,
 }
 
 impl RpcServer {

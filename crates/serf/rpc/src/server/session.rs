@@ -15,10 +15,10 @@ use tidings_serf_node::{EventFilter, KeyOperation, PoolStopped, SubscriptionMode
 use tokio::task::{AbortHandle, JoinSet};
 use tracing::{debug, error, info, warn};
 
-use super::Shared;
 use super::outgoing::{ClientGone, Outgoing};
 use super::pending_queries::PendingQueries;
 use super::records::RecordStream;
+use super::shared::Shared;
 use crate::log::LogLevel;
 use crate::wire::{Command, MemberFilter, QueryRequest, Request, RequestHeader};
 

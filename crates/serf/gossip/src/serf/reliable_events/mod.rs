@@ -27,7 +27,7 @@ use bytes::Bytes;
 
 pub(super) use payloads::PAYLOAD_BYTES_MAX;
 
-use super::delegate::SerfCounters;
+use super::io::SerfCounters;
 use crate::time::Time;
 use crate::wire::serf::{
     EventRequest, ExtensionMessage, LamportTime, SequenceHead, SequencedEvent, SerfMessage,

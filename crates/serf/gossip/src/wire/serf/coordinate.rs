@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::read_payload;
+use super::kind::read_payload;
 use crate::wire::WireError;
 use crate::wire::msgpack::{Reader, With, Writer};
 

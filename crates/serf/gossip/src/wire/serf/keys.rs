@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{kind, read_payload};
+use super::kind::{self, read_payload};
 use crate::name::Name;
 use crate::wire::msgpack::{Reader, With, Writer, write_raw};
 use crate::wire::{KEYS_MAX, WireError};

@@ -4,8 +4,8 @@ use std::net::IpAddr;
 
 use bytes::Bytes;
 
+use super::kind::{self, read_payload};
 use super::tags::Tags;
-use super::{kind, read_payload};
 use crate::name::Name;
 use crate::wire::WireError;
 use crate::wire::message::{Versions, write_address};
