@@ -155,7 +155,7 @@ impl<M: Model> Change<M> {
     /// a silent deletion has no previous entry.
     pub(crate) fn to_event<'a>(&'a self, previous: Option<&EventView<'a>>) -> Option<NewEvent<'a>> {
         let version = serde_json::to_string(&self.version).ok()?;
-        let mut marks = vec![format!("{{\"{}\":{version}", M::VERSION_FIELD)];
+        let mut marks = vec![format!("{{\"{}\":{version}", M::Version::FIELD)];
         if self.position.is_none() {
             marks.push(RECONCILED.to_owned());
         }
@@ -169,7 +169,7 @@ impl<M: Model> Change<M> {
             }
             ObjectState::DeletedSilently => {
                 marks.push(DELETED.to_owned());
-                Cow::Owned(original_fields(previous?.payload(), M::VERSION_FIELD)?)
+                Cow::Owned(original_fields(previous?.payload(), M::Version::FIELD)?)
             }
             ObjectState::Bookmark => return None,
         };

@@ -12,8 +12,6 @@ pub trait Model: Clone + Debug + Default + PartialEq + Send + Sync + 'static {
     const NAME: &'static str;
     /// The `Source` of its events, and the prefix of its records, such as `nomad`. Stored: never change it.
     const ID: &'static str;
-    /// The first field of each payload, which has the version. Stored: never change it.
-    const VERSION_FIELD: &'static str;
     /// Size at which the follower's queue is full, in bytes. Then it reads nothing, and the upstream buffers its changes.
     const QUEUE_BYTES_MAX: usize = 32 << 20;
 
@@ -51,6 +49,9 @@ pub trait Model: Clone + Debug + Default + PartialEq + Send + Sync + 'static {
 pub trait Version:
     Clone + Debug + PartialEq + Serialize + DeserializeOwned + Send + Sync + 'static
 {
+    /// The first field of each payload, which has the version. Differences omit it. Stored: never change it.
+    const FIELD: &'static str;
+
     /// Its place in the order of all changes of the upstream. Without one, changes are stored in the order of arrival.
     fn index(&self) -> Option<u64>;
 
@@ -66,12 +67,16 @@ pub trait Version:
 }
 
 impl Version for u64 {
+    const FIELD: &'static str = "OriginIndex";
+
     fn index(&self) -> Option<u64> {
         Some(*self)
     }
 }
 
 impl Version for String {
+    const FIELD: &'static str = "OriginDigest";
+
     fn index(&self) -> Option<u64> {
         None
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tidings_event::{EventView, FrameView, NamespaceSet};
 use tidings_timeline::{Entry, StateView};
 
-use crate::model::{Kind, Model};
+use crate::model::{Kind, Model, Version};
 use crate::scope::Scope;
 
 /// Second field of a payload, if a comparison found the change.
@@ -32,7 +32,7 @@ impl<M: Model> Origin<M> {
     pub(crate) fn of_event(event: &EventView<'_>) -> Option<Origin<M>> {
         (event.source() == M::ID).then_some(())?;
         let field = event.payload().strip_prefix("{\"")?;
-        let rest = field.strip_prefix(M::VERSION_FIELD)?.strip_prefix("\":")?;
+        let rest = field.strip_prefix(M::Version::FIELD)?.strip_prefix("\":")?;
         let mut values = serde_json::Deserializer::from_str(rest).into_iter();
         let version = values.next()?.ok()?;
         let reconciled = rest[values.byte_offset()..]

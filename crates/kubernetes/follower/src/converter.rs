@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use tidings_event::Timestamp;
 use tidings_kubernetes_client::Resource;
-use tidings_source::{Model as _, ObjectName, ObjectState, Scope};
+use tidings_source::{Model, ObjectName, ObjectState, Scope, Version as _};
 
 use crate::change::{Action, refine, to_change};
 use crate::config::KubernetesConfig;
@@ -112,7 +112,7 @@ impl Converter {
         let fields = String::from_utf8_lossy(&fields[1..]);
         let payload = format!(
             "{{\"{}\":\"{}\",{fields}",
-            Kubernetes::VERSION_FIELD,
+            <Kubernetes as Model>::Version::FIELD,
             change.version
         );
         match effect {

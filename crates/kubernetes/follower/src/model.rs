@@ -15,7 +15,6 @@ pub(crate) struct Kubernetes;
 impl Model for Kubernetes {
     const NAME: &'static str = "Kubernetes";
     const ID: &'static str = "kubernetes";
-    const VERSION_FIELD: &'static str = "OriginDigest";
     /// One full proposal; another waits in the channel from the watches. A list arrives faster than it is stored, so it
     /// would fill any queue.
     const QUEUE_BYTES_MAX: usize = 1 << 20;

@@ -16,7 +16,6 @@ pub struct Nomad;
 impl Model for Nomad {
     const NAME: &'static str = "Nomad";
     const ID: &'static str = "nomad";
-    const VERSION_FIELD: &'static str = "OriginIndex";
 
     type Version = u64;
     type Kind = &'static ObjectKind;

@@ -14,8 +14,8 @@ use std::collections::BTreeMap;
 use tidings_event::{Index, Timestamp};
 use tidings_source::{
     Change, Continuity, Cursor, Differences, FollowerState, FollowerStatus, Gap, GapReason,
-    KnownChange, Listing, Listings, MissedObject, Model as _, ObjectName, Origin, Tracker,
-    WatchState, known_objects,
+    KnownChange, Listing, Listings, MissedObject, ObjectName, Origin, Tracker, WatchState,
+    known_objects,
 };
 use tidings_timeline::{RECORD_VALUE_BYTES_MAX, StateView};
 
@@ -275,7 +275,7 @@ impl Tracker<Nomad> for NomadTracker {
     }
 
     fn show_progress(progress: &Progress, status: &mut FollowerStatus) {
-        status.set_detail(Nomad::VERSION_FIELD, progress.last.index);
+        status.set_detail("OriginIndex", progress.last.index);
     }
 }
 

@@ -177,7 +177,7 @@ async fn equal_version_in_a_recreated_cluster_is_another_object() {
     server.put("default", "a", 2);
     timeline.until_objects::<ApiServer>(&[("a", 2)]).await;
     let events = timeline.events().await;
-    let version = |at: usize| events[at]["Payload"]["OriginVersion"].as_str().unwrap();
+    let version = |at: usize| events[at]["Payload"]["OriginDigest"].as_str().unwrap();
     assert_eq!(version(0), version(2));
 }
 

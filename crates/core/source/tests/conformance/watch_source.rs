@@ -36,7 +36,6 @@ pub struct Example;
 impl Model for Example {
     const NAME: &'static str = "Example";
     const ID: &'static str = "example";
-    const VERSION_FIELD: &'static str = "OriginVersion";
 
     type Version = String;
     type Kind = ObjectKind;
