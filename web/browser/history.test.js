@@ -1,5 +1,5 @@
 // Measures how fast the page shows a long history, made from recorded events of Nomad and GlusterFS.
-// `TIDINGS_PAGE_HISTORY=10000000` creates ten million events and also asserts the limits of docs/page.md, which hold
+// `TIDINGS_PAGE_HISTORY=10000000` creates ten million events and also asserts time limits, which hold
 // only on an otherwise idle machine.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";

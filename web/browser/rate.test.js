@@ -1,5 +1,5 @@
 // Measures frame times and memory of the page while ten thousand events arrive per second. `TIDINGS_PAGE_SECONDS=60`
-// measures for a minute and also asserts the frame times of docs/page.md, which hold only on an otherwise idle machine.
+// measures for a minute and also asserts limits of the frame times, which hold only on an otherwise idle machine.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 

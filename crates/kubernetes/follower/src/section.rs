@@ -141,7 +141,7 @@ pub static SECTION: Section = Section {
             "kubernetes.kubeconfig",
             &Field::new(|c| &mut c.kubeconfig, OrAuto(File)),
             "Kubeconfig with the cluster's address and credentials. `\"auto\"` uses the files in \
-             `KUBECONFIG`, or else the Pod's service account, or else `~/.kube/config`.",
+             `KUBECONFIG`, or else `~/.kube/config`, or else the Pod's service account.",
         ),
         Setting::new(
             "kubernetes.context",

@@ -41,7 +41,7 @@ pub struct StreamArgs {
     #[command(flatten)]
     pub selection: SelectionArgs,
     /// Where to start: beginning, now, snapshot (the current state, then its changes), backlog (the
-    /// newest 100 events), an index, or a time [default: backlog]
+    /// newest 100 frames), an index, or a time [default: backlog]
     #[arg(long, value_name = "WHERE", conflicts_with = "since")]
     pub from: Option<Start>,
     /// Output format; json prints each frame unchanged on its own line

@@ -94,7 +94,7 @@ pub struct DeliveryArgs {
     #[arg(long, value_name = "STATUS")]
     pub give_up_on: Vec<u16>,
     /// How often to try an event that the webhook answers with 400, 413, 415 or 422, before it becomes a dead
-    /// letter; 0: as after other errors [default: 3]
+    /// letter; 0 retries until --give-up-after [default: 3]
     #[arg(long, value_name = "TRIES")]
     pub give_up_tries: Option<u32>,
     /// Whose permissions select the events: self, or the accessor ID of a token
