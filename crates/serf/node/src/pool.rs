@@ -363,7 +363,7 @@ impl Pool {
         sent.map(|()| subscription).map_err(|_| PoolStopped)
     }
 
-    /// Responds to a query. [`PoolQuery`](crate::PoolQuery) ensures that each query has one response.
+    /// Responds to a query. [`PoolQuery`] ensures that each query has one response.
     pub(crate) async fn respond(
         &self,
         query: ReceivedQuery,

@@ -181,6 +181,8 @@ pub(crate) async fn request_check<T: DeserializeOwned>(
     let body = response.read(ANSWER_BYTES_MAX).await.ok();
     let answer = body.and_then(|body| serde_json::from_slice(&body).ok());
     answer.ok_or_else(|| {
-rejected("the server's answer about the token is unreadable: make sure that the servers have the same version as this agent")
-})
+        rejected(
+            "the server's answer about the token is unreadable: make sure that the servers have the same version as this agent",
+        )
+    })
 }

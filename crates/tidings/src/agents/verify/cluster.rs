@@ -413,8 +413,8 @@ impl Report<'_> {
             None if from > to && self.archive_fault.is_some() => {}
             None => {
                 let ok = self.archive_fault.map_or("ok: ", |_| "");
-let (count, frames) = (self.servers.len(), format_frames(from, to));
-let _ = writeln!(text, "{ok}{count} servers have the same {frames}");
+                let (count, frames) = (self.servers.len(), format_frames(from, to));
+                let _ = writeln!(text, "{ok}{count} servers have the same {frames}");
             }
         }
         text
