@@ -14,8 +14,8 @@ pub struct Settings {
     pub retention: RetentionSettings,
 }
 
-/// How much history is retained. Whole segments are dropped, oldest first, once the remaining ones still
-/// reach every limit; 0 means no limit.
+/// How much history is retained. Whole segments are dropped, oldest first, as soon as one of the limits
+/// permits it. 0 means no limit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RetentionSettings {
