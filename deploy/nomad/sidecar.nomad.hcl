@@ -1,5 +1,9 @@
 # Sends the logs of one job to Loki from a sidecar task, for clusters on which you cannot run a job on every
 # node. The sidecar needs neither Vector nor any permissions, and can read only the directory of its group.
+#
+# The logs_* keys in the meta of the job, the group and the sidecar apply to all other tasks; the sidecar cannot see
+# the meta of those tasks. It ignores logs_enabled = "false", so set that to keep a collector on the node from
+# shipping the same lines.
 
 variable "loki" {
   description = "URL of Loki."

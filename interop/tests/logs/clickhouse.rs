@@ -100,7 +100,10 @@ fn sql(url: &str, statement: &str) -> Result<String> {
 
 /// The first statement in the documentation that begins like this.
 fn documented(start: &str) -> &'static str {
-    let docs = include_str!("../../../docs/logs.md");
+    let docs = concat!(
+        include_str!("../../../deploy/nomad/clickhouse.sql"),
+        include_str!("../../../docs/logs.md")
+    );
     let (statement, _) = docs[docs.find(start).unwrap()..].split_once(';').unwrap();
     statement
 }

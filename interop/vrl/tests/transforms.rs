@@ -299,10 +299,8 @@ fn filter_selects_lines_of_one_task() {
 /// Runs the example for Loki in the documentation as Vector does, in all versions since 0.49.
 #[test]
 fn documented_labels_for_loki_work_with_any_name() {
-    let docs = include_str!("../../../docs/logs.md");
-    let (_, example) = docs.split_once("```toml\ndata_dir").unwrap();
-    let example = format!("data_dir{}", example.split_once("```").unwrap().0);
-    let config: Json = toml::from_str(&example).unwrap();
+    let example = include_str!("../../../deploy/nomad/vector.toml");
+    let config: Json = toml::from_str(example).unwrap();
     let program = config["transforms"]["labels"]["source"].as_str().unwrap();
     let template = config["sinks"]["loki"]["labels"]["*"].as_str().unwrap();
     // A template for which Vector can check the beginning of the value, and which has only this field.

@@ -17,11 +17,11 @@ pub struct CollectArgs {
     /// Nomad's directory for allocations: its data_dir, then /alloc [default: /opt/nomad/data/alloc]
     #[arg(long, value_name = "DIR")]
     alloc_dir: Option<PathBuf>,
-    /// Directory for Vector's configuration
+    /// Directory for Vector's configuration; the collector changes only files that it wrote
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     /// Structure of the configuration: a source for each task, or one source with an enrichment table
-    /// [default: per-task]
+    /// in a file or in Vector's memory [default: per-task]
     #[arg(long, value_name = "LAYOUT", value_parser = ["per-task", "table", "table-memory"])]
     layout: Option<String>,
     /// File format of Vector's configuration [default: toml]
@@ -31,13 +31,16 @@ pub struct CollectArgs {
     /// [default: 60s]
     #[arg(long, value_name = "TIME")]
     remove_delay: Option<TimeSpan>,
-    /// Directory for the collector's own state [default: /var/lib/tidings/logs]
+    /// Directory for the collector's own state, which collectors cannot share
+    /// [default: /var/lib/tidings/logs]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Vector's data_dir, where Vector records how far it has read
+    /// Vector's data_dir, where Vector records how far it has read; without it, a finished task is removed
+    /// once its files stop changing, even if Vector has not read them
     #[arg(long, value_name = "DIR")]
     vector_data_dir: Option<PathBuf>,
-    /// Run `vector validate` before a change, and keep the old files if it fails
+    /// Run `vector validate` before a change, and keep the old files if it fails, so that Vector reads no
+    /// new tasks; has no effect unless vector is in PATH
     #[arg(long)]
     check: bool,
     /// Listen address for /health and /metrics, such as 127.0.0.1:7486

@@ -41,10 +41,16 @@ others.")]
 Examples:
   tidings logs generate --dry-run
   tidings logs generate --out /etc/vector/nomad --layout table
-  tidings logs generate --dry-run --output json | jq -r '.files | keys[]'")]
+  tidings logs generate --dry-run --output json | jq -r '.files | keys[]'
+
+The JSON has `files`, with the content of each by name, and the `problems` in jobs.")]
     Generate(GenerateArgs),
     /// Show what `generate` would change in Vector's configuration
-    #[command(after_help = "Examples:\n  tidings logs diff --out /etc/vector/nomad")]
+    #[command(after_help = "\
+Examples:
+  tidings logs diff --out /etc/vector/nomad
+
+The JSON has `problems`, and `changes` with each `file` and its `removed` and `added` components.")]
     Diff(DiffArgs),
     /// Show the status of the collector on this node
     #[command(after_help = "\
@@ -52,13 +58,20 @@ Examples:
   tidings logs status
   tidings logs status --output json | jq .staying
 
-The exit code is 1 unless the collector runs and works.")]
+The exit code is 1 unless the collector runs and works.
+
+The JSON has `healthy`, `problem`, `state` (running, stopped or killed), `allocations`, `collected`,
+`problems`, and `staying` (finished tasks with unread lines). `last_lines` has `published`,
+`waiting`, `dropped` and `error`; `direct` has `lines`, `lost_files`, `gaps`, and the bytes `behind`
+and `lost`.")]
     Status(StatusArgs),
     /// Convert a configuration of nomad-vector-logger
     #[command(after_help = "\
 Examples:
   tidings logs import config.toml > /etc/tidings/logs.toml
-  tidings logs import vector.yaml > /etc/tidings/logs.toml")]
+  tidings logs import vector.yaml > /etc/tidings/logs.toml
+
+The JSON has the configuration as `logs`, and `remarks` on what else to change.")]
     Import(ImportArgs),
 }
 
