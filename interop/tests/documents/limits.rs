@@ -132,7 +132,7 @@ kubernetes kubernetes/client PLUGIN_TIMEOUT for at most {},
 logs-reference nomad/logs LOKI_LINE_BYTES_MAX default: {} for Loki
 nomad nomad NAMESPACE_STREAMS_MAX at most {} are streamed
 nomad nomad UNCHUNKED_IDLE_TIMEOUT otherwise after {}.
-nomad nomad/client LINE_BYTES_MAX A frame exceeded {}.
+nomad nomad/client LINE_BYTES_MAX A frame of Nomad over {} causes
 operations core/timeline ENTRY_OVERHEAD_BYTES with {} bytes of overhead
 operations core/raft STEP_DOWN_INTERVAL at most every {}.
 operations core/raft COMPRESSION_RETRY_DELAY the server retries every {}.

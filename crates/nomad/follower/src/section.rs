@@ -231,12 +231,15 @@ pub static SECTION: Section = Section {
                 },
             ),
             "Regions to follow. By default, this is the region of the Nomad agents. With several \
-             regions, namespaces on the timeline begin with the region: `eu/default`.",
+             regions, namespaces on the timeline begin with the region: `eu/default`, or \
+             `berlin/eu/default` in a named cluster.",
         ),
         Setting::new(
             "nomad.namespace",
             &Field::new(|c| &mut c.namespace, OrOff(Text)),
-            "The only Nomad namespace to follow. `\"off\"` follows all namespaces.",
+            "The only Nomad namespace to follow. `\"off\"` follows all namespaces. Nomad 1.0.0 to \
+             1.0.11 and 1.1.0 to 1.1.5 cannot stream several, so only comparisons find their \
+             changes: set one namespace, or a shorter `nomad.compare_every`.",
         ),
         Setting::new(
             "nomad.topics",
@@ -256,7 +259,8 @@ pub static SECTION: Section = Section {
             &Field::new(|c| &mut c.compare_every, TimeSpan(SECOND..=DAY)),
             "Interval at which all of Nomad's objects are listed and compared with the state, \
              even if nothing indicates a missed event. Most deletions are found only by this \
-             comparison.",
+             comparison. \
+             An unreported change that is undone between two comparisons stays unknown.",
         ),
         Setting::new(
             "nomad.tls_ca",

@@ -108,7 +108,7 @@ pub static ENDPOINTS: [Endpoint; 14] = [
     Endpoint {
         path: "/v1/job/{id}/versions",
         operation: "nomadJobVersions",
-        summary: "Get the current version of a job of Nomad, as a list of versions.",
+        summary: "Get the current version of a job of Nomad, as a list of versions without diffs.",
         topic: "Job",
         selector: Selector::Id,
         form: Form::Versions,
