@@ -18,7 +18,9 @@ pub enum PoolVerb {
 Examples:
   tidings event deploy v7
   tidings event --coalesce=false job-done 42
-  tidings event notes - < notes.txt")]
+  tidings event notes - < notes.txt
+
+The JSON has Name and Coalesce.")]
     Event(event::EventArgs),
     /// Send a query to members of the pool, and print their responses
     #[command(after_help = "\
@@ -39,26 +41,34 @@ Examples:
     #[command(after_help = "\
 Examples:
   tidings join 10.0.0.7
-  tidings join --replay a.example:7946 b.example")]
+  tidings join --replay a.example:7946 b.example
+
+The JSON has the number of members as Contacted.")]
     Join(pool::JoinArgs),
     /// Make the agent leave its pool until it is restarted
     #[command(after_help = "\
 Examples:
   tidings leave
 
-The agent keeps its timeline, and joins the pool again when it is restarted.")]
+The agent keeps its timeline, and joins the pool again when it is restarted.
+
+The JSON has Left, which is true.")]
     Leave(pool::LeaveArgs),
     /// Mark a failed member as left
     #[command(after_help = "\
 Examples:
   tidings force-leave web7
-  tidings force-leave --prune web7")]
+  tidings force-leave --prune web7
+
+The JSON has Left, which is true.")]
     ForceLeave(pool::ForceLeaveArgs),
     /// Change the tags of the agent
     #[command(after_help = "\
 Examples:
   tidings tags --set role=web --set zone=b
-  tidings tags --delete canary")]
+  tidings tags --delete canary
+
+The JSON has Set and Deleted.")]
     Tags(tags::TagsArgs),
     /// List or change the encryption keys of the pool
     #[command(after_help = "\
@@ -67,31 +77,43 @@ Examples:
   tidings keys --list --output json | jq -r '.Keys[].Key'
   (umask 077 && tidings keygen > key)
   tidings keys --install @key && tidings keys --use @key
+  tidings keys --remove @old-key
 
-Other users of this machine can read keys on a command line, but not those in your files.")]
+Other users of this machine can read keys on a command line, but not those in your files.
+
+The JSON has Members, Responses, Failed, and Messages by member. With --list, it has Keys, each with
+Key and Members.")]
     Keys(keys::KeysArgs),
     /// Generate an encryption key for a pool
-    #[command(after_help = "Examples:\n  tidings keygen")]
+    #[command(after_help = "Examples:\n  tidings keygen\n\nThe JSON has the Key.")]
     Keygen(keys::KeygenArgs),
     /// Follow the agent's log and the events of its pool
     #[command(after_help = "\
 Examples:
   tidings monitor
   tidings monitor --log-level debug
-  tidings monitor --output json | jq -c 'select(.Event)'")]
+  tidings monitor --output json | jq -c 'select(.Event)'
+
+The JSON is one object a line, with Log or Event. User events and queries have Name, Payload and
+LTime, and member changes have Members.")]
     Monitor(monitor::MonitorArgs),
     /// Test whether all living members of the pool respond
     #[command(after_help = "\
 Examples:
   tidings reachability
-  tidings reachability --verbose")]
+  tidings reachability --verbose
+
+The JSON has Members, Alive, Responses, LastResponseMs, and names in Missing, Unexpected and
+Duplicates.")]
     Reachability(reachability::ReachabilityArgs),
     /// Estimate the round-trip time between two members
     #[command(after_help = "\
 Examples:
   tidings rtt web7
   tidings rtt web7 db1
-  tidings rtt web7 --output json | jq .RttMs")]
+  tidings rtt web7 --output json | jq .RttMs
+
+The JSON has From, To and RttMs.")]
     Rtt(rtt::RttArgs),
     /// Show statistics of the agent and its pool
     #[command(after_help = "\

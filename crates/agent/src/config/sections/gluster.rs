@@ -11,12 +11,15 @@ section! {
     pub struct GlusterConfig {
         /// UDP addresses at which the agent receives events from Gluster's daemons. The daemons
         /// send to port 55555, and before Gluster 9.6 to port 24009. Without an address, the agent
-        /// receives no events.
+        /// receives no events. List IPv4 and IPv6: the `gluster` command sends to `::1`, and bricks
+        /// and clients to the address under which they know the server. An address in use prevents
+        /// the start; missing IPv6 only causes a warning.
         #[setting(ADDRESSES, flag("--gluster-udp"))]
         udp: Vec<String> = Vec::new(),
         /// Addresses and networks that may send events to `gluster.udp`, in addition to this
         /// machine and the other Gluster servers that the agent knows. Clients that mount a volume
-        /// on other machines need an entry. Datagrams from elsewhere are dropped and counted.
+        /// on other machines need an entry, as may servers with another address in Gluster's
+        /// network. Datagrams from elsewhere are dropped and counted.
         #[setting(NETWORKS)]
         udp_from: Vec<String> = Vec::new(),
         /// File in which this machine's Gluster server stores its UUID. The server's events carry

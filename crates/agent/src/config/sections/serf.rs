@@ -29,8 +29,8 @@ section! {
         #[setting(OrOff(Address), flag("--serf-rpc"))]
         rpc_addr: Option<SocketAddr> = Some(SERF_RPC_ADDRESS_DEFAULT),
         /// Scripts to run on events, as in Serf: `FILTER=SCRIPT`, or only `SCRIPT` for all events
-        /// of the pool. `topic:Volume=SCRIPT` runs the script for each event of the topic `Volume`
-        /// on the timeline, and passes the event as JSON.
+        /// of the pool, like the filter `*`. Commas separate several filters. `topic:TOPIC` and
+        /// `topic:TOPIC:KEY` select events of the timeline, and pass each as a line of JSON.
         #[setting(HANDLERS, reloadable, flag("--event-handler"))]
         event_handlers: Vec<String> = Vec::new(),
         /// A configuration file of Serf, in JSON. The file of an existing Serf agent works
@@ -54,8 +54,8 @@ section! {
         /// agent's user should be able to read it.
         #[setting(OrOff(File))]
         encrypt_key_file: Option<PathBuf> = None,
-        /// File with the encryption keys of the pool. `tidings keys` changes the keys on all
-        /// members.
+        /// File with the encryption keys of the pool, as a JSON list such as `["KEY"]`.
+        /// `tidings keys` changes the keys on all members, which save them in this file.
         #[setting(OrOff(File))]
         keyring_file: Option<PathBuf> = None,
         /// Allows an address for gossip that other machines can reach without a key. Anyone who can

@@ -9,11 +9,14 @@ section! {
         /// Paths of the sockets. If none is set, the path is `/run/tidings/events.sock`, or
         /// `events.sock` in the data directory if that is not the default directory. If the agent
         /// cannot create this socket, it logs a warning and starts without it. `off` as the only
-        /// entry disables the sockets.
+        /// entry disables the sockets. Without paths, `--dev` at the default HTTP address also listens
+        /// at `/run/tidings/events.sock`, or else `$XDG_RUNTIME_DIR/tidings/events.sock`. Programs
+        /// for Gluster's original design need `/var/run/gluster/events.sock`.
         #[setting(PATHS, flag("--socket"))]
         paths: Vec<String> = Vec::new(),
         /// Group whose members may publish events at the sockets, by name or number. Apart from
-        /// them, only root and the agent's own user may.
+        /// them, only root and the agent's own user may. Under systemd, add the group to the unit
+        /// with `SupplementaryGroups=GROUP`.
         #[setting(OrOff(Text))]
         group: Option<String> = None,
     }
