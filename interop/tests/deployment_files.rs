@@ -28,9 +28,7 @@ const CLUSTER_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(20);
 
 /// Tables of metrics with conditions for alerts: page and heading.
-const ALERT_TABLES: [(&str, &str); 5] = [
-    ("docs/inboxes.md", "## Monitor inboxes"),
-    ("docs/counters.md", "## Monitor counters"),
+const ALERT_TABLES: [(&str, &str); 3] = [
     ("docs/operations.md", "## Monitor an agent"),
     ("docs/relays.md", "## Monitor a relay"),
     ("docs/delivery.md", "## Monitor deliveries"),

@@ -1,6 +1,6 @@
 // Measures how fast the page shows a long history, made from recorded events of Nomad and GlusterFS.
 // `TIDINGS_PAGE_HISTORY=10000000` creates ten million events and also asserts time limits, which hold
-// only on an otherwise idle machine.
+// only on an otherwise idle machine. That needs 5 GB. Run it in `web/`, with a release build at `TIDINGS_ADDR`.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { after, before, test } from "node:test";

@@ -1,5 +1,6 @@
 // Measures frame times and memory of the page while ten thousand events arrive per second. `TIDINGS_PAGE_SECONDS=60`
 // measures for a minute and also asserts limits of the frame times, which hold only on an otherwise idle machine.
+// Run it in `web/`, with a release build at `TIDINGS_ADDR`.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 

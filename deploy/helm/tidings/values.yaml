@@ -27,6 +27,7 @@ tls:
 
 # Follow the cluster in which tidings runs. Further settings, such as label_selector, go under [kubernetes] in `config`.
 kubernetes:
+  # If false, tidings gets no access to the API server.
   enabled: true
   # If empty, a ClusterRole covers all namespaces. Otherwise each of these gets a Role, which cannot cover Nodes and other
   # kinds without a namespace.

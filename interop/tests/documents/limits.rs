@@ -90,7 +90,7 @@ kubernetes-reference kubernetes/follower WATCHES_MAX can have {} watches
 kubernetes-reference kubernetes/follower OWNER_WAIT_MAX waits up to {} for an owner
 kubernetes-reference kubernetes/follower LIST_WAIT_MAX up to {} while
 kubernetes-reference kubernetes/follower DELETED_OBJECTS_MAX the last {} deleted objects
-kubernetes-reference kubernetes/follower HELD_BYTES_MAX they have {} in one watch
+configuration kubernetes/follower HELD_BYTES_MAX they have {} in one watch
 inboxes inbound/inboxes SIGNED_TIME_TOLERANCE_S from the agent's by {}.
 inboxes inbound/inboxes OLD_SECRETS_MAX The last {} replaced secrets
 inboxes http/api INBOX_ANSWER_WITHIN has answered within {} (

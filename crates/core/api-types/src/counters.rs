@@ -72,7 +72,7 @@ pub struct Counter {
     /// What it counts.
     #[serde(flatten)]
     pub definition: CounterDefinition,
-    /// The name of the label for each field of By.
+    /// The name of the label for each field of By: the field in snake case. A repeated name ends in `_2`.
     pub labels: Vec<String>,
     /// The caller with whose permissions it reads events.
     pub owner: Owner,
@@ -111,7 +111,7 @@ pub struct CounterNumbers {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "PascalCase")]
 pub struct CounterGroup {
-    /// One for each field of By.
+    /// One for each field of By, as text, so `7` and `"7"` are one group. Empty for an absent field.
     pub values: Vec<String>,
     /// Events since this server or the counter started.
     pub count: u64,

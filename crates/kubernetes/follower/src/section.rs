@@ -152,7 +152,7 @@ pub static SECTION: Section = Section {
         Setting::new(
             "kubernetes.address",
             &Field::new(|c| &mut c.address, OrOff(Text)),
-            "URL of the API server, instead of a kubeconfig.",
+            "URL of the API server or of `kubectl proxy`, instead of a kubeconfig.",
         ),
         Setting::new(
             "kubernetes.token_file",
@@ -189,7 +189,8 @@ pub static SECTION: Section = Section {
             ),
             "Kinds to follow. `defaults` stands for Events, Deployments, ReplicaSets, \
              StatefulSets, DaemonSets, Jobs, CronJobs and Pods, and without \
-             `kubernetes.namespaces` also for Nodes and Namespaces.",
+             `kubernetes.namespaces` also for Nodes and Namespaces. A custom resource is followed \
+             as soon as it is defined.",
         ),
         Setting::new(
             "kubernetes.label_selector",
@@ -213,7 +214,7 @@ pub static SECTION: Section = Section {
             "kubernetes.repeat_interval",
             &Field::new(|c| &mut c.repeat_interval, TimeSpan(SECOND..=HOUR)),
             "An Event that Kubernetes counts up is stored again at most once in this time, with \
-             its latest count.",
+             its latest count. Repeats are stored earlier when they have 4 MiB in one watch.",
         ),
         Setting::new(
             "kubernetes.watch_timeout",

@@ -15,7 +15,8 @@ use crate::extensible::Extensible;
 pub enum DeliveryResult {
     /// It has become at least one new event.
     Published,
-    /// All of its events were on the timeline already.
+    /// All of its events were on the timeline already. A spooled delivery also has this result if the agent's first
+    /// attempt succeeded late.
     Duplicate,
     /// The mapping makes no event of it.
     Ignored,
@@ -76,7 +77,7 @@ pub struct InboxDelivery {
     pub reason: String,
 }
 
-/// The last deliveries of an inbox, at all agents.
+/// The last deliveries of an inbox, at all agents. Those of other agents appear within seconds.
 // Also a stored format.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

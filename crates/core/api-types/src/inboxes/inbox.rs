@@ -117,7 +117,7 @@ pub enum InboxScheme {
     Token,
     /// Basic authentication with any user name, and the secret as the password.
     Basic,
-    /// An HMAC-SHA256 of the body, in a header.
+    /// An HMAC-SHA256 of the body before decompression, in a header.
     Hmac,
     /// A signature as specified by Standard Webhooks.
     StandardWebhooks,

@@ -96,7 +96,7 @@ fn describe_delivery(operation: &mut Operation) {
         )
         .error(
             503,
-            "The agent is overloaded, or cannot store the delivery; see Retry-After.",
+            "The agent is overloaded, cannot store the delivery, or cannot confirm the secret; see Retry-After.",
         );
 }
 

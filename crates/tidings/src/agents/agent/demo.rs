@@ -23,12 +23,14 @@ pub struct DemoArgs {
     #[arg(long = "demo", requires = "dev")]
     pub is_demo: bool,
 
-    /// Approximate number of events in the demo's day; each needs 2 kB of disk [default: 300000]
+    /// Approximate number of events in the demo's day; each needs 2 kB of disk, in the
+    /// temporary directory or --data-dir [default: 300000]
     #[arg(long, value_name = "N", requires = "is_demo",
         value_parser = clap::value_parser!(u64).range(EVENTS_MIN..=EVENTS_MAX))]
     demo_events: Option<u64>,
 
-    /// End the demo's day at this time, such as now or 2026-03-04T12:00:00Z, instead of continuing live
+    /// End the demo's day at this time, such as now or 2026-03-04T12:00:00Z, instead of continuing live;
+    /// the same time gives the same events, except for their IDs
     #[arg(long, value_name = "TIME", requires = "is_demo", value_parser = parse_until)]
     demo_until: Option<Timestamp>,
 }
