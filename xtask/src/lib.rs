@@ -45,7 +45,7 @@ usage: cargo xtask COMMAND
   cluster [--rounds N]      break three servers and their network under load, N times (default: 10)
   day [--events N] [--seconds N] [--seed S]
                             two teams use three servers and a relay; every answer is compared with a model
-  dist [--target TRIPLE] [--binary FILE] [--out DIR]
+  dist [--target TRIPLE] [--profile FILE | --no-profile | --binary FILE] [--out DIR]
                             build the packages in target/dist/packages
   run [ARGS]                build release and run `tidings agent --dev`
 ";

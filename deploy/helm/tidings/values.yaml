@@ -14,7 +14,8 @@ servers: 3
 # cluster, as Argo CD does: the values would change each time.
 existingSecret: ""
 
-# TLS for the HTTP API. To require certificates of clients too, add this to `config`; tls.crt must then be valid as a
+# TLS for the HTTP API. Probes, `kubectl exec` and the ServiceMonitor then use HTTPS too.
+# To require certificates of clients too, add this to `config`; tls.crt must then be valid as a
 # client certificate, because the readiness probe uses it:
 #   [http]
 #   tls_client_ca = "/run/secrets/tidings-tls/ca.crt"
@@ -50,12 +51,12 @@ archive:
   secretName: ""
   # The keys of these files in the secret. An empty one is not used.
   files:
-    credentials: credentials   # archive.credentials_file
+    credentials: credentials   # archive.credentials_file; a new key needs no restart
     snapshotKey: ""            # archive.snapshot_key_file
     ca: ""                     # archive.ca_file
 
 serviceAccount:
-  # For example eks.amazonaws.com/role-arn, the role that may use the archive.
+  # For example eks.amazonaws.com/role-arn, the role that may use the archive. EKS Pod Identity needs none.
   annotations: {}
 
 # Further settings, as in tidings.toml.
@@ -80,7 +81,7 @@ service:
 inboxes:
   port: 0                  # the Service's port, such as 7490; 0 turns it off
   url: ""                  # how senders reach the inboxes, such as https://hooks.example; by default, the Service's name
-  serviceType: ClusterIP
+  serviceType: ClusterIP   # senders outside the cluster need another type or an Ingress, and `url`
 
 podDisruptionBudget:
   enabled: true

@@ -34,8 +34,9 @@ section! {
         #[setting(Switch)]
         virtual_hosts: bool = false,
         /// File with an access key, such as the lines `aws_access_key_id = …` and
-        /// `aws_secret_access_key = …`. The agent reads it again when it changes. `"off"` uses
-        /// AWS's environment variables or the identity of the workload.
+        /// `aws_secret_access_key = …`. Shell assignments, JSON and the CSV file of AWS's console
+        /// work too, and `AWS_PROFILE` selects a profile. The agent reads a changed file again.
+        /// `"off"` uses AWS's environment variables or the identity of the workload.
         #[setting(OrOff(File))]
         credentials_file: Option<PathBuf> = None,
         /// Whether the agent asks the metadata service of its EC2 instance for credentials, if the
@@ -56,22 +57,25 @@ section! {
         /// Only sealed segments are archived.
         #[setting(TimeSpan(SECOND..=YEAR))]
         seal_after: Duration = HOUR,
-        /// Deletes archived segments whose newest frame is older than this.
+        /// Deletes archived segments whose newest frame is older than this. Age counts from when
+        /// the timeline recorded the frame, not from the `Time` of its events.
         #[setting(OrOff(TimeSpan(SECOND..=YEAR.saturating_mul(100))))]
         retention_age: Option<Duration> = None,
         /// Deletes the oldest archived segments as long as the other objects have at least this
-        /// size.
+        /// size, after compression.
         #[setting(OrOff(Size(1..=1024 * 1024 * TIB)))]
         retention_bytes: Option<u64> = None,
         /// Removes the oldest archived segments from this server's disk while its history is larger
-        /// than this. Segments that are not archived yet always stay.
+        /// than this, after compression. Segments that are not archived yet always stay.
         #[setting(OrOff(Size(1..=1024 * TIB)))]
         local_bytes: Option<u64> = None,
-        /// Disk space for the parts of objects that were read recently.
+        /// Disk space for the parts of objects that were read recently. The cache is empty after a
+        /// start.
         #[setting(Size(MIB..=TIB))]
         cache_bytes: u64 = GIB,
-        /// How often the leader stores a snapshot of the state in the archive. Without snapshots,
-        /// the archive cannot start a lost cluster.
+        /// How often the leader stores a snapshot of the state in the archive. Each snapshot seals
+        /// the newest segment. Without snapshots, a cluster that is restored from the archive has
+        /// no stored tokens or webhooks.
         #[setting(OrOff(TimeSpan(SECOND..=DAY.saturating_mul(30))))]
         snapshot_interval: Option<Duration> = Some(HOUR),
         /// File with the key that encrypts these snapshots. `"off"` leaves secrets out of them.

@@ -9,7 +9,8 @@ use tidings_settings::{
 };
 
 section! {
-    /// Connections between servers.
+    /// Connections between servers. A server accepts 256 from its cluster, 64 from joining servers,
+    /// and 64 unidentified ones for 3 seconds each, of which a further one replaces the oldest.
     #[section(peers)]
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct PeersConfig {
@@ -49,7 +50,8 @@ section! {
         tls_key: Option<PathBuf> = None,
         /// PEM file with the certificates of the authority that signs for the servers of this
         /// cluster. Use an authority that signs for nothing else: anyone with a certificate from it
-        /// can act as a server.
+        /// can act as a server, unless its DNS names include `agent.tidings.internal` and not
+        /// `server.tidings.internal`.
         #[setting(OrOff(File))]
         tls_ca: Option<PathBuf> = None,
         /// Allows an address that other machines can reach without protection. Anyone who can
@@ -58,8 +60,9 @@ section! {
         insecure: bool = false,
         /// Memory for messages from other servers that are being received or processed, for all
         /// connections together. Beyond it, the server closes the connection with an error, and the
-        /// other server connects again. Votes, heartbeats and single events have separate memory. A
-        /// message that is larger than the limit is accepted if it is the only one.
+        /// other server connects again. Votes, heartbeats and single events have separate memory:
+        /// 128 KiB a connection. A message that is larger than the limit is accepted if it is the
+        /// only one.
         #[setting(Size(64 * MIB..=64 * GIB))]
         buffered_bytes: usize = PeersLimits::default().buffered_bytes_max,
         /// Largest difference between the clocks of a server and the leader. A server that exceeds

@@ -5,15 +5,18 @@ use tidings_timeline::RetentionSettings;
 
 section! {
     /// How much history is kept. Whole segments are deleted, oldest first, as soon as one of the
-    /// three settings requires it. The newest segment is never deleted.
+    /// three settings requires it. The newest segment is sealed first if it is too old, or exceeds
+    /// a limit while the disk is full. The leader decides for all servers.
     #[section(retention)]
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct RetentionConfig {
-        /// Deletes segments whose newest frame is older than this.
+        /// Deletes segments whose newest frame is older than this, by the leader's clock. Setting
+        /// that clock back does not make events older; a jump of more than a minute is logged.
         #[setting(OrOff(TimeSpan(Duration::from_secs(60)..=YEAR.saturating_mul(100))), reloadable)]
         age: Option<Duration> = limit(RetentionSettings::default().age_s).map(Duration::from_secs),
-        /// Deletes the oldest segments while the history is larger than this. Segments count with
-        /// their size before compression, which is the same on all servers.
+        /// Deletes the oldest segments as long as at least this size remains, so the history can
+        /// exceed it by one segment. Segments count with their size before compression, which is
+        /// the same on all servers.
         #[setting(OrOff(Size(MIB..=1024 * TIB)), reloadable)]
         bytes: Option<u64> = limit(RetentionSettings::default().bytes),
         /// Deletes the oldest segments as long as at least this many frames remain.

@@ -48,7 +48,11 @@ Examples:
 
 This fills an empty data directory for a cluster of one server, which others can join. It downloads
 only the newest snapshot and the segments after it. Events that were not archived are lost, and the
-timeline gets a new id.")]
+timeline gets a new id.
+
+If the oldest segments are gone with their manifests, they count as expired only if the archive has a
+retention in the configuration, and other segments are left. Otherwise the restore needs
+--allow-missing, and the history begins after them.")]
     Restore(restore::RestoreArgs),
 }
 

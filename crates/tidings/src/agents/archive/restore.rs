@@ -44,6 +44,7 @@ pub struct RestoreArgs {
     #[arg(long, conflicts_with_all = ["snapshot", "key_file"])]
     without_snapshot: bool,
     /// Continue although objects are missing or damaged; readers of their frames will get an error
+    /// until retention removes them
     #[arg(long)]
     allow_missing: bool,
     #[command(flatten)]

@@ -19,7 +19,9 @@ pub enum ServerVerb {
         after_help = "\
 Examples:
   tidings server list
-  tidings server list --output json | jq -r '.Servers[].Name'"
+  tidings server list --output json | jq -r '.Servers[].Name'
+
+Only the leader knows the last contact and the log index of all servers."
     )]
     List(OutputArgs),
     /// Show a server
