@@ -1,4 +1,4 @@
-//! DuckDB and ClickHouse read a real archive, with the statements of `docs/archive.md`.
+//! DuckDB and ClickHouse read a real archive, with the statements of `docs/archive.md` and `deploy/archive`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,6 +15,8 @@ use crate::objects::{self, PREFIX};
 use crate::servers::{NO_SNAPSHOTS, UPLOAD_TIMEOUT};
 
 const PAGE: &str = include_str!("../../../docs/archive.md");
+const DUCKDB_VIEW: &str = include_str!("../../../deploy/archive/duckdb.sql");
+const CLICKHOUSE_VIEW: &str = include_str!("../../../deploy/archive/clickhouse.sql");
 /// Runs statements in either engine, which downloads no extension.
 const PROGRAM: &str = include_str!("../../../bench/src/history/peers.py");
 
@@ -162,6 +164,12 @@ fn statement(text: &str) -> Result<&'static str> {
     Ok(found.trim_end_matches(';'))
 }
 
+/// The view that a file creates, without the comment before it and its semicolon.
+fn view_in(file: &str) -> Result<&str> {
+    let start = file.find("CREATE VIEW").context("the file has no view")?;
+    Ok(file[start..].trim_end().trim_end_matches(';'))
+}
+
 #[derive(Clone, Copy, Debug, Serialize)]
 enum Engine {
     DuckDB,
@@ -302,8 +310,8 @@ fn duckdb_and_clickhouse_read_a_directory_unchanged_and_skip_by_date() -> Result
     let outside = outside_of_december(segment_files(folder.path())?)?;
     let timeline = timeline_of(&outside[0])?;
     let views = [
-        (Engine::DuckDB, statement("FROM read_ndjson_objects(")?),
-        (Engine::ClickHouse, statement("FROM file(")?),
+        (Engine::DuckDB, view_in(DUCKDB_VIEW)?),
+        (Engine::ClickHouse, view_in(CLICKHOUSE_VIEW)?),
     ];
     let views =
         views.map(|(engine, view)| (engine, view.replace("/mnt/archive/TIMELINE", timeline)));
@@ -331,7 +339,7 @@ fn clickhouse_reads_a_bucket_unchanged_and_skips_by_date() -> Result<()> {
         .replace("ACCESS_KEY", ObjectStorage::ACCESS_KEY)
         .replace("SECRET_KEY", ObjectStorage::SECRET_KEY);
     ensure!(source.contains(&bucket), "the example's address: {source}");
-    let lines = statement("FROM file(")?.lines();
+    let lines = view_in(CLICKHOUSE_VIEW)?.lines();
     let lines = lines.map(|line| {
         if line.starts_with("FROM") {
             source.as_str()
