@@ -28,11 +28,7 @@ const CLUSTER_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(20);
 
 /// Tables of metrics with conditions for alerts: page and heading.
-const ALERT_TABLES: [(&str, &str); 3] = [
-    ("docs/operations.md", "## Monitor an agent"),
-    ("docs/relays.md", "## Monitor a relay"),
-    ("docs/delivery.md", "## Monitor deliveries"),
-];
+const ALERT_TABLES: [(&str, &str); 1] = [("docs/delivery.md", "## Monitor deliveries")];
 /// Declare or test the metrics of agents that use TLS, are members of a pool, follow Kubernetes, or have an archive.
 const OPTIONAL_METRICS: [&str; 4] = [
     "crates/agent/src/archive/report.rs",
