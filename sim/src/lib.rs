@@ -14,6 +14,10 @@
 //! ```
 //! Everything runs on one thread, in a runtime whose clock advances only while all tasks wait. All randomness comes
 //! from the seed, so the same seed gives the same run, with the same digest of its trace.
+//!
+//! A cluster has three or five servers. Faults also include torn writes, failed syncs, flipped bits, one-way partitions
+//! and changes of servers. Afterwards, all acknowledged changes must have one order, and every retained frame must be
+//! on the disks or in the bucket.
 
 mod agents;
 mod checkers;

@@ -275,7 +275,9 @@ Examples:
   tidings stream --from snapshot --count 10
 
 After a lost connection, the stream resumes without losing or repeating an event.
-It ends when the time of --until has passed.")]
+It ends one second after --until, where 18:00 means today, even if that is still to come.
+A past --until without a start begins at the oldest event. Unlike --since, --from TIME only
+finds a place on the timeline, and shows every event after it.")]
     Stream(StreamArgs),
     /// Print past events, and end
     #[command(after_help = "\
@@ -285,7 +287,9 @@ Examples:
   tidings history --since 'yesterday 14:00' --until 14:30 --search word:OOM
   tidings history Deploy --since 7d --output json | jq -r .Summary.Sentence
 
-Events are in the order of the timeline, the oldest first. Times are in the local time zone.")]
+Events are in the order of the timeline, the oldest first. Times are in the local time zone.
+A pipe gets these columns: index, time in UTC, severity, topic, type, key, node and sentence.
+The last lines of a task follow their event, indented. After Ctrl-C, the exit code is 1.")]
     History(HistoryArgs),
     /// Count past events, by fields and over time
     #[command(after_help = "\
@@ -295,7 +299,8 @@ Examples:
   tidings count Allocation --since yesterday --step 1h
   tidings count Allocation --by type,Payload.Allocation.JobID --output json
 
-Counts are exact. The value - stands for events without that field.")]
+Counts are exact. The value - stands for events without that field. Strings that look like numbers
+are quoted.")]
     Count(CountArgs),
     /// Watch events, rates, members, servers and deliveries live
     #[command(after_help = "\
@@ -327,7 +332,8 @@ Examples:
   tidings diff Config:limits --from 4711 --to 14:30 --all
 
 The versions of an object are the events with its topic and key. Without --from, this compares
-the last two that differ in a shown field.")]
+the last two that differ in a shown field. Long texts are compared line by line. The exit code
+is 0 whether or not the versions differ.")]
     Diff(DiffArgs),
     /// Read and change the state: the latest value of each key
     #[command(

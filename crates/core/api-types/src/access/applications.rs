@@ -85,7 +85,7 @@ pub(crate) fn describe(api: &mut crate::openapi::Api) {
         Name(String),
     }
 
-    api.get("/v1/apps", "applications", "List the applications that have their own secret. Like all routes under /v1/apps, this requires the agents' token.")
+    api.get("/v1/apps", "applications", "List the applications that have their own secret. This requires the right access = read, and changes require access = write.")
         .returns::<ApplicationList>();
     api.put(
         "/v1/apps/{id}",

@@ -17,7 +17,8 @@ const GRANTS_MAX: usize = 1_000;
 #[serde(rename_all = "PascalCase", deny_unknown_fields, default)]
 #[cfg_attr(test, schemars(rename = "IssuerChange", extend("required" = ["Audience", "Grants"])))]
 pub struct Issuer {
-    /// URL of its public keys (JWKS).
+    /// URL of its public keys (JWKS). RSA, P-256, P-384 and Ed25519 keys are used. A set without a usable key is
+    /// rejected, but a URL that cannot be reached only causes a warning.
     #[serde(alias = "jwks_url", skip_serializing_if = "Option::is_none")]
     pub jwks_url: Option<String>,
     /// Its public keys (JWKS), if they are not read from a URL.
@@ -44,7 +45,7 @@ pub struct Issuer {
 #[serde(rename_all = "PascalCase", deny_unknown_fields)]
 pub struct IssuerGrant {
     /// Claims that a token needs, each with an exact value or a prefix that ends in `*`. The name of a nested claim is
-    /// a path with dots, a JSON Pointer, or nested objects.
+    /// a path with dots, a JSON Pointer, or nested objects. If the claim is a list, one item has to match.
     #[serde(alias = "claims", deserialize_with = "super::claims::deserialize")]
     #[cfg_attr(test, schemars(with = "crate::openapi::Object"))]
     pub claims: BTreeMap<String, String>,

@@ -36,7 +36,8 @@ pub(super) struct NewEvent {
     /// the event.
     payload: Option<Object>,
     /// Identifies what happened, so that the reports of several nodes become one event. Only on the first event of a
-    /// transaction.
+    /// transaction. It applies within the namespace, and subscribers do not see it. The first report becomes the event;
+    /// a second report of the same node is a new event.
     report_key: Option<String>,
     /// Ignored.
     index: Option<u64>,
@@ -169,19 +170,28 @@ pub(super) enum ResultLine {
     Rejected(Box<ErrorBody>),
 }
 
-/// An event in the JSON format of CloudEvents. It can have further attributes.
+/// An event in the JSON format of CloudEvents. It can have further attributes; invalid ones get 400. `topic` (default:
+/// `CloudEvent`), `namespace`, `node` and `filterkeys` (a JSON list as text) set these fields of the event. Streams and
+/// webhooks add them, and `eventtype`, `origin` and `index`, which replaces an extension of that name.
 #[derive(JsonSchema)]
 #[schemars(extend("additionalProperties" = true))]
 pub(super) struct CloudEvent {
     #[schemars(extend("const" = "1.0"))]
     specversion: String,
+    /// The event's `Id` is `SOURCE#ID`, or a hash if that exceeds 128 bytes.
     id: String,
+    /// The event's `Source`. Events that were not published as CloudEvents have `tidings://NODE/SOURCE`.
     source: String,
+    /// The event's `Type`. Events that were not published as CloudEvents have `TOPIC.TYPE`.
     r#type: String,
+    /// The event's `Key`.
     subject: Option<String>,
+    /// The event's `Time`, which keeps microseconds.
     time: Option<String>,
     datacontenttype: Option<String>,
-    /// Any JSON value.
+    /// The payload, if it is an object and there are no other attributes. Otherwise the payload is an envelope such as
+    /// `{"attributes":{"traceparent":"…"},"data":[1,2]}`.
     data: Option<Value>,
+    /// Binary data, which the envelope has under this name. Cannot be combined with `data`.
     data_base64: Option<String>,
 }

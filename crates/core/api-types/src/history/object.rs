@@ -49,7 +49,8 @@ pub struct Lanes {
     pub lanes: Vec<Lane>,
     /// Number of lanes beyond `limit`. The most severe and the newest ones stay.
     pub omitted_lanes: u64,
-    /// Whether older spans may be missing, because the limit on events or time was reached.
+    /// Whether older spans may be missing, because the limit on events or time was reached. Lanes are made of at most
+    /// 50,000 events, of which 5,000 may be before `since`.
     pub more: bool,
 }
 

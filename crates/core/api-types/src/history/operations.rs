@@ -30,7 +30,7 @@ struct Page {
 
 pub(crate) fn describe(api: &mut Api) {
     api.get("/v1/history", "browseHistory", "Get a page of the history, before or after an index or time.")
-        .description("Each request searches for a limited time, and covers the frames From to To. With a filter that matches few events, a page may have few frames or none: while More is true, request the next page with before=From or after=To. A time in before or after names a position, which a single publisher with a wrong clock does not move.")
+        .description("Each request searches for a limited time, and covers the frames From to To. With a filter that matches few events, a page may have few frames or none: while More is true, request the next page with before=From or after=To. A time in before or after names a position, which a single publisher with a wrong clock does not move. A search stops if its client disconnects. Pages and counts have the header X-Tidings-Oldest-Local if the frames before this index are only in the archive.")
         .query::<String>("before", "Return the newest frames before this index or time. Without before and after: the newest frames.")
         .query::<String>("after", "Return the oldest frames after this index, or at and after this time.")
         .query_with("limit", "Maximum number of frames. The page has fewer if they are long.", json!({ "type": "integer", "minimum": 1, "maximum": 1000, "default": 100 }))

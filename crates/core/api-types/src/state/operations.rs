@@ -80,7 +80,7 @@ impl Operation {
             .query::<u64>("index", "Wait until X-Nomad-Index is greater than this. 0: respond immediately. For a token with limited permissions, a list or a missing entry has the newest index of the timeline, and a query waits for a change that the token may see.")
             .query::<String>("wait", "How long to wait, as a Go duration: 10s, 5m, 1000ms. At most 300s, which is the default. The server adds up to a sixteenth at random.")
             .fresh()
-            .query::<String>("at", "Read the state as it was after this index, or at this time. CreateIndex is 0 if it is no longer known. Cannot be combined with index. All pages of a list show the moment of the first one. An entry that has changed since has the Time at which a server received that version, slightly before the leader stored it.")
+            .query::<String>("at", "Read the state as it was after this index, or at this time. CreateIndex is 0 if it is no longer known. Cannot be combined with index. All pages of a list show the moment of the first one. A list takes one pass over the topic's events for about every 100,000 keys; the server caches three such results for further pages. An entry that has changed since has the Time at which a server received that version, slightly before the leader stored it.")
             .moment()
             .error(503, "No leader is known or reachable (no_leader): retry later, or read with stale=true.")
             .returns::<T>()

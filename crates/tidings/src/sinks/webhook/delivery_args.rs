@@ -21,7 +21,7 @@ pub struct DeliveryArgs {
     /// Send only events of this topic, as Topic, Topic:key or *:key (repeatable)
     #[arg(long = "topic", value_name = "TOPIC")]
     pub topics: Vec<String>,
-    /// Send only events of this namespace; * for all
+    /// Send only events of this namespace; * for all [default: *]
     #[arg(long, value_name = "NAME")]
     pub namespace: Option<String>,
     /// Send only events that match this CEL expression; '' removes the filter
@@ -72,7 +72,8 @@ pub struct DeliveryArgs {
     /// File with the key of the client certificate; '' removes it
     #[arg(long, value_name = "FILE")]
     pub cert_key: Option<String>,
-    /// Largest number of events per request; more than 1 are sent as a JSON array, or as one request of OTLP
+    /// Largest number of events per request; more than 1 are sent as a JSON array, or as one request of OTLP. The
+    /// formats gluster and slack, and templates that are not JSON, allow no batches
     #[arg(long, value_name = "EVENTS")]
     pub batch: Option<usize>,
     /// How long an event waits for others in the same request, such as 100ms
@@ -81,7 +82,8 @@ pub struct DeliveryArgs {
     /// Largest number of events per second; 0 for no limit
     #[arg(long, value_name = "EVENTS")]
     pub rate: Option<u32>,
-    /// Number of parallel requests; with more than 1, only events of the same key stay in order
+    /// Number of parallel requests; with more than 1, only events of the same key stay in order, and a slow event
+    /// delays only its lane
     #[arg(long, value_name = "REQUESTS")]
     pub lanes: Option<u16>,
     /// Timeout of a request, such as 30s

@@ -118,7 +118,8 @@ Examples:
   tidings webhook attempts list ops
   tidings webhook attempts list ops --failed --output json
 
-The last failed and the last accepted attempts of each webhook are kept."
+The last failed and the last accepted attempts of each webhook are kept. The list lags by a second,
+or by minutes with thousands of busy webhooks."
     )]
     List(AttemptsArgs),
     /// Show an attempt with the start of the response
@@ -132,7 +133,8 @@ The last failed and the last accepted attempts of each webhook are kept."
 Examples:
   tidings webhook attempts resend ops 17
 
-The webhook receives them in addition to new events, with the same Webhook-Id.")]
+The webhook receives them in addition to new events, with the same Webhook-Id. If it has changed
+since the attempt, it receives their whole transaction.")]
     Resend(AttemptArgs),
 }
 
