@@ -1,6 +1,5 @@
 //! The example program of the documentation, with an application's own secret.
 
-use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -10,9 +9,7 @@ use tidings_interop::{Agent, AgentOptions, Stream, path_from_env, process, tidin
 
 const TOKEN: &str = "the-token-of-all-agents";
 
-/// The page and section that contain the program.
-const PAGE: &str = "../docs/http-api.md";
-const SECTION: &str = "## Applications";
+const PROGRAM: &str = include_str!("../../examples/signed-requests.py");
 
 /// Time within which the stream of a removed application ends. A heartbeat would come after 30 s.
 const REVOKED_WITHIN: Duration = Duration::from_secs(5);
@@ -39,31 +36,14 @@ fn run(agent: &Agent, arguments: &[&str]) -> Result<String> {
     Ok(String::from_utf8(done.stdout)?)
 }
 
-/// The documented program.
-fn documented_program() -> Result<String> {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join(PAGE);
-    let page = std::fs::read_to_string(page)?;
-    let (_, section) = page
-        .split_once(SECTION)
-        .context("the page lacks the section")?;
-    let (_, program) = section
-        .split_once("```python\n")
-        .context("the section has no program")?;
-    let (program, _) = program
-        .split_once("```")
-        .context("the program has no end")?;
-    Ok(program.to_owned())
-}
-
 /// Runs the documented program. Returns whether it succeeded, and its output.
 fn run_documented(agent: &Agent, secret: &str) -> Result<(bool, String)> {
-    run_python(agent, secret, &documented_program()?)
+    run_python(agent, secret, PROGRAM)
 }
 
 /// Follows events as the documented application does.
 fn follow(agent: &Agent, secret: &str, query: &str) -> Result<Stream> {
-    let program = documented_program()?;
-    let (functions, _) = program
+    let (functions, _) = PROGRAM
         .split_once("\nevent = ")
         .context("the program publishes no event")?;
     let sign = format!("{functions}\nprint(authorization('GET', '/v1/event/stream', '{query}'))");

@@ -78,6 +78,7 @@ fn first_event(agent: &Agent, topic: &str) -> Result<Value> {
 #[test]
 fn every_example_is_listed_and_tested() -> Result<()> {
     let list = fs::read_to_string(root().join("examples/README.md"))?;
+    let tests = [include_str!("examples.rs"), include_str!("applications.rs")];
     for entry in fs::read_dir(root().join("examples"))? {
         let name = entry?.file_name().to_string_lossy().into_owned();
         if name != "README.md" {
@@ -86,7 +87,7 @@ fn every_example_is_listed_and_tested() -> Result<()> {
                 "README.md lacks {name}"
             );
             assert!(
-                include_str!("examples.rs").contains(&name),
+                tests.iter().any(|source| source.contains(&name)),
                 "{name} has no test"
             );
         }

@@ -145,8 +145,8 @@ relays edge/spool REJECTED_BYTES_MAX at {}, the relay stops
 relays core/timeline PUBLISHER_EXPIRY_DAYS after more than {} days
 severity core/event RULE_BYTES_MAX a type can have {},
 links core/event ADDRESS_BYTES_MAX address can have {}.
-http-api core/history EARLIER_EVENTS_MAX of which {} may be before
-http-api core/history/src/explain EVENTS_MAX at most {} events, of which
+http-reference core/history EARLIER_EVENTS_MAX of which {} may be before
+http-reference core/history/src/explain EVENTS_MAX at most {} events, of which
 page core/history SPANS_MAX newest {} spans
 severity core/event RELATIONS_MAX belongs to, up to {};
 severity core/event NAMES_MAX {} names in their paths
