@@ -207,7 +207,6 @@ fn words_without_times(output: &str) -> Vec<Vec<&str>> {
 
 #[test]
 fn commands_of_the_investigation_print_what_the_page_shows() -> Result<()> {
-    installed_program("/usr/bin/curl")?;
     let page = include_str!("../../docs/investigate.md");
     let mut reader = Reader::new()?;
     reader.run("tidings agent --dev")?;
