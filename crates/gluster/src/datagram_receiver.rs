@@ -11,7 +11,7 @@
 use std::io::{self, PipeReader, PipeWriter};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags};
 use tokio::sync::mpsc;
@@ -20,6 +20,7 @@ use crate::allowed_senders::{AllowedSenders, SenderFilter};
 use crate::counters::DatagramCounters;
 use crate::datagram::DecodeError;
 use crate::event::GlusterEvent;
+use crate::moment::Moment;
 use crate::socket;
 
 /// Port that Gluster's daemons send to since 9.6.
@@ -94,7 +95,7 @@ pub enum BindError {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReceivedDatagram {
     /// When it was read.
-    pub at: SystemTime,
+    pub at: Moment,
     /// Address of the sender. UDP senders can forge it.
     pub from: SocketAddr,
     /// The event, or why the datagram is invalid.
@@ -116,7 +117,7 @@ pub struct DatagramReceiver {
 
 #[derive(Debug)]
 struct Datagram {
-    at: SystemTime,
+    at: Moment,
     from: SocketAddr,
     bytes: Box<[u8]>,
 }
@@ -335,7 +336,7 @@ impl Reader {
                 Ok((length, from)) => {
                     bytes += length;
                     chunk.push(Datagram {
-                        at: SystemTime::now(),
+                        at: Moment::now(),
                         from,
                         bytes: self.buffer[..length].into(),
                     });

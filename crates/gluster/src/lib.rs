@@ -10,7 +10,7 @@
 //! - [`DatagramReceiver`] receives the datagrams of Gluster's daemons.
 //! - [`GlusterEvent`] is an event, from any source.
 //! - [`Catalog`] describes all event types: numbers, attributes and meaning.
-//! - [`Settings`] disable, limit and tag events, and configure the log; [`Limiter`] applies the limits.
+//! - [`Settings`] disable, limit and tag events, and configure the log; [`FloodFilter`] applies the limits.
 //! - [`webhook_token()`] signs requests to webhooks.
 //!
 //! This crate does not depend on the timeline, on clusters of servers or on HTTP.
@@ -23,11 +23,12 @@ mod datagram;
 mod datagram_receiver;
 mod event;
 mod event_pattern;
+mod flood_filter;
 mod from_message;
 #[doc(hidden)]
 pub mod fuzzing;
-mod limiter;
 mod message;
+mod moment;
 mod payload;
 mod rate_limit;
 mod settings;
@@ -45,8 +46,9 @@ pub use datagram_receiver::{
 };
 pub use event::{Deviation, GlusterEvent, KEY_BYTES_MAX, NO_KEY};
 pub use event_pattern::{EventPattern, PatternError, matches_pattern};
+pub use flood_filter::{FloodFilter, Notice};
 pub use from_message::MessageError;
-pub use limiter::{Limiter, Notice};
+pub use moment::Moment;
 pub use payload::PayloadError;
 pub use rate_limit::{RateLimit, RateLimitError};
 pub use settings::{LogLevel, PATTERNS_MAX, Settings, SettingsChange, SettingsError};

@@ -3,6 +3,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tidings_pacing::Rate;
 
 /// Limit of events per second, minute or hour: `100/m` allows a hundred per minute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -29,11 +30,6 @@ pub struct RateLimitError(String);
 // === impl RateLimit ===
 
 impl RateLimit {
-    /// Number of events that are allowed per [`RateLimit::period`].
-    pub fn events(self) -> u32 {
-        self.events
-    }
-
     /// One second, minute or hour.
     pub fn period(self) -> Duration {
         Duration::from_secs(match self.per {
@@ -41,6 +37,14 @@ impl RateLimit {
             Unit::Minute => 60,
             Unit::Hour => 3_600,
         })
+    }
+
+    /// A steady rate with this burst would pass up to twice the limit in the first period of a flood.
+    pub(crate) fn rate(self) -> Rate {
+        Rate::PerPeriod {
+            units: self.events as usize,
+            period: self.period(),
+        }
     }
 }
 
@@ -95,7 +99,7 @@ mod tests {
         for (text, events, seconds) in [("10/s", 10, 1), ("0/m", 0, 60), ("1000/h", 1_000, 3_600)] {
             let limit: RateLimit = text.parse().unwrap();
             let period = Duration::from_secs(seconds);
-            assert_eq!((limit.events(), limit.period()), (events, period));
+            assert_eq!((limit.events, limit.period()), (events, period));
             assert_eq!(limit.to_string(), text);
         }
         for text in ["", "10", "10/d", "-1/s", "ten/s", "10/s/s"] {

@@ -49,7 +49,7 @@ async fn datagrams_of_all_sockets_have_time_and_sender() {
         let datagram = next(&mut receiver, 1).await.remove(0);
         assert_eq!(datagram.event.unwrap().key(), "gv1");
         assert_eq!(datagram.from, sender.local_addr().unwrap());
-        assert!(datagram.at >= before);
+        assert!(datagram.at.wall >= before);
     }
 }
 

@@ -2,50 +2,72 @@ use std::time::{Duration, Instant};
 
 /// A rate limit, in any unit: requests, events or bytes.
 #[derive(Clone, Copy, Debug)]
-pub struct Rate {
-    /// Units per second, on average. 0 disables the limit.
-    pub per_second: f64,
-    /// Units that pass at once after a pause. One always does.
-    pub burst: f64,
+pub enum Rate {
+    /// The bucket refills continuously (GCRA).
+    Steady {
+        /// Units per second, on average. 0 disables the limit.
+        per_second: f64,
+        /// Units that pass at once after a pause. One always does.
+        burst: f64,
+    },
+    /// The bucket refills completely one period after its first use (a fixed window).
+    PerPeriod {
+        /// Units in one period. With 0, nothing passes.
+        units: usize,
+        /// The length of a period.
+        period: Duration,
+    },
 }
 
 impl Rate {
-    /// A rate whose burst is the units of one second.
+    /// A steady rate whose burst is the units of one second.
     pub const fn per_second(per_second: f64) -> Rate {
-        Rate {
+        Rate::Steady {
             per_second,
             burst: per_second,
         }
     }
-
-    fn time_for(self, units: f64) -> Duration {
-        match self.per_second > 0.0 && units > 0.0 {
-            true => Duration::from_secs_f64(units / self.per_second),
-            false => Duration::ZERO,
-        }
-    }
 }
 
-/// What one sender has used of a [`Rate`]: a token bucket, stored as a single time (GCRA).
+/// What one sender has used of a [`Rate`]: a token bucket.
 ///
-/// The sender waits first, and then records what it has sent. That may exceed the burst; it then waits longer.
+/// The sender waits first, and then records what it has sent. That may exceed the burst of a steady rate; it then waits
+/// longer.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RateLimiter {
     /// When the bucket is full again.
     full_at: Option<Instant>,
+    /// Units of a [`Rate::PerPeriod`] that were sent in the period that ends at `full_at`.
+    used: usize,
 }
 
 impl RateLimiter {
     /// Time until the sender may send again.
     pub fn wait(&self, rate: Rate, now: impl Into<Instant>) -> Duration {
-        let tolerance = rate.time_for(rate.burst - 1.0);
-        self.time_until_full(now.into()).saturating_sub(tolerance)
+        let until_full = self.time_until_full(now.into());
+        match rate {
+            Rate::Steady { per_second, burst } => {
+                until_full.saturating_sub(time_for(burst - 1.0, per_second))
+            }
+            Rate::PerPeriod { units: 0, period } => period,
+            Rate::PerPeriod { units, .. } if self.used < units => Duration::ZERO,
+            Rate::PerPeriod { .. } => until_full,
+        }
     }
 
     /// Records that the sender has sent `units`.
     pub fn record(&mut self, units: usize, rate: Rate, now: impl Into<Instant>) {
         let now = now.into();
-        self.full_at = Some(now + self.time_until_full(now) + rate.time_for(units as f64));
+        let until_full = self.time_until_full(now);
+        match rate {
+            Rate::Steady { per_second, .. } => {
+                self.full_at = Some(now + until_full + time_for(units as f64, per_second));
+            }
+            Rate::PerPeriod { period, .. } if until_full.is_zero() => {
+                (self.full_at, self.used) = (Some(now + period), units);
+            }
+            Rate::PerPeriod { .. } => self.used += units,
+        }
     }
 
     /// Whether the limiter behaves like a new one, so that its owner can drop it.
@@ -55,6 +77,13 @@ impl RateLimiter {
 
     fn time_until_full(&self, now: Instant) -> Duration {
         (self.full_at).map_or(Duration::ZERO, |at| at.saturating_duration_since(now))
+    }
+}
+
+fn time_for(units: f64, per_second: f64) -> Duration {
+    match per_second > 0.0 && units > 0.0 {
+        true => Duration::from_secs_f64(units / per_second),
+        false => Duration::ZERO,
     }
 }
 
@@ -77,7 +106,7 @@ mod tests {
 
     #[test]
     fn burst_passes_at_once_and_does_not_grow_in_a_pause() {
-        let rate = Rate {
+        let rate = Rate::Steady {
             per_second: 2.0,
             burst: 100.0,
         };
@@ -90,6 +119,23 @@ mod tests {
             assert_eq!(limiter.wait(rate, now), Duration::from_millis(500));
             assert!(!limiter.is_idle(now));
             now += Duration::from_secs(3_600);
+        }
+    }
+
+    #[test]
+    fn limit_per_period_refills_only_when_the_period_ends() {
+        let (start, period) = (Instant::now(), Duration::from_secs(60));
+        for (units, expected) in [(2, &[5, 6, 65, 66, 125, 126][..]), (0, &[])] {
+            let (mut limiter, rate) = (RateLimiter::default(), Rate::PerPeriod { units, period });
+            let mut passed = Vec::new();
+            for second in 5..180 {
+                let now = start + Duration::from_secs(second);
+                if limiter.wait(rate, now).is_zero() {
+                    limiter.record(1, rate, now);
+                    passed.push(second);
+                }
+            }
+            assert_eq!(passed, expected);
         }
     }
 

@@ -24,8 +24,8 @@ use futures_util::future::BoxFuture;
 use tidings_api::{Backend, StatusSource};
 use tidings_events_socket::{Accepted, EventSink, Rejection};
 use tidings_gluster::{
-    AllowedSenders, BindError, DatagramReceiver, DatagramReceiverConfig, GlusterEvent, Limiter,
-    LogLevel, Notice, ReceivedDatagram, Settings,
+    AllowedSenders, BindError, DatagramReceiver, DatagramReceiverConfig, FloodFilter, GlusterEvent,
+    LogLevel, Moment, Notice, ReceivedDatagram, Settings,
 };
 use tidings_rare_warning::warn_rarely;
 use tidings_serf_node::Pool;
@@ -50,7 +50,7 @@ use crate::sources::gluster::shared_settings::{self, ServerAccess};
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// How often lost or waiting events are logged.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
-/// How often the receiver checks for new settings and for notices of the limiter.
+/// How often the receiver checks for new settings and for notices about floods.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How long denied events wait for the servers' next answer about the relay's token, which is due every 5 s.
 const ACCESS_TIMEOUT: Duration = Duration::from_secs(15);
@@ -60,7 +60,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Bound sockets. Datagrams wait in their buffers until [`serve`](GlusterReceiver::serve).
 pub(crate) struct GlusterReceiver {
     listener: Listener,
-    limiter: Limiter,
+    flood_filter: FloodFilter,
     backlog: Backlog,
     server: Arc<GlusterServerId>,
     info_file: Option<PathBuf>,
@@ -121,7 +121,7 @@ impl GlusterReceiver {
         let limits = config.limits.event.clone();
         Ok(Some(GlusterReceiver {
             listener: Listener::new(datagrams, allowed_senders),
-            limiter: Limiter::default(),
+            flood_filter: FloodFilter::default(),
             backlog: Backlog::new(&config.node.name, limits, config.gluster.waiting_bytes),
             server: Arc::clone(server),
             info_file: config.gluster.info_file.clone(),
@@ -219,17 +219,17 @@ impl GlusterReceiver {
             self.listener.apply_settings(&settings.borrow_and_update());
         }
         self.listener.open(&self.metrics);
-        let now = SystemTime::now();
-        let notices = self.limiter.notices(&settings.borrow().limits, now);
-        self.add_notices(&notices, now);
+        let now = Moment::now();
+        let notices = self.flood_filter.notices(&settings.borrow().limits, now);
+        self.add_notices(&notices, now.wall);
     }
 
     /// Closes the sockets after their last datagram. They may be opened again.
     fn close(&mut self) {
         self.listener.close(&self.metrics);
-        let now = SystemTime::now();
-        let notices = self.limiter.finish(now);
-        self.add_notices(&notices, now);
+        let now = Moment::now();
+        let notices = self.flood_filter.finish(now);
+        self.add_notices(&notices, now.wall);
     }
 
     fn add_notices(&mut self, notices: &[Notice], now: SystemTime) {
@@ -255,14 +255,16 @@ impl GlusterReceiver {
                 }
             };
             if settings.is_disabled(&event)
-                || !self.limiter.allows(&event, &settings.limits, arrival.at)
+                || !self
+                    .flood_filter
+                    .allows(&event, &settings.limits, arrival.at)
             {
                 self.metrics.suppressed.add(1);
                 continue;
             }
             log_event(&event, settings);
             let tags = settings.tags(&event);
-            if let Err(error) = self.backlog.push(&event, tags, arrival.at, server) {
+            if let Err(error) = self.backlog.push(&event, tags, arrival.at.wall, server) {
                 self.metrics.rejected.add(1);
                 losses.reason = Some(format!("{}: {error}", event.name()));
             }

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use crate::protocol::peer_address::PeerAddress;
 
 /// Denied requests that are recorded. A stranger must not fill the timeline.
-const DENIED_RATE: Rate = Rate {
+const DENIED_RATE: Rate = Rate::Steady {
     per_second: 2.0,
     burst: 100.0,
 };

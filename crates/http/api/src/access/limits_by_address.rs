@@ -97,7 +97,7 @@ struct Rates {
 /// The rate of a setting. After a pause, a caller may send the units of one second at once, and one more.
 fn rate(per_second: u64) -> Rate {
     let per_second = per_second.max(1) as f64;
-    Rate {
+    Rate::Steady {
         per_second,
         burst: per_second + 1.0,
     }

@@ -52,7 +52,7 @@ impl LastLinesConfig {
     /// Runs that Nomad restarts get only half of the burst, so that a crash loop leaves room for final failures.
     pub(super) fn rate(&self, is_final: bool) -> Rate {
         let per_minute = self.events_per_minute as f64;
-        Rate {
+        Rate::Steady {
             per_second: per_minute / 60.0,
             burst: if is_final {
                 per_minute

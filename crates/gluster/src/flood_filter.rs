@@ -6,25 +6,27 @@
 //! ```
 
 use std::collections::BTreeMap;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
+
+use tidings_pacing::RateLimiter;
 
 use crate::event::GlusterEvent;
 use crate::event_pattern::EventPattern;
+use crate::moment::Moment;
 use crate::rate_limit::RateLimit;
 
 /// Applies rate limits.
 ///
 /// The period of a limit begins with the first event after the previous period.
 #[derive(Debug, Default)]
-pub struct Limiter {
+pub struct FloodFilter {
     windows: BTreeMap<EventPattern, Window>,
 }
 
 #[derive(Debug)]
 struct Window {
     limit: RateLimit,
-    begin: SystemTime,
-    passed: u32,
+    limiter: RateLimiter,
     flood: Option<Flood>,
 }
 
@@ -32,7 +34,7 @@ struct Window {
 struct Flood {
     from: SystemTime,
     /// When the last event was suppressed.
-    to: SystemTime,
+    to: Moment,
     suppressed: u64,
     is_reported: bool,
 }
@@ -64,43 +66,44 @@ pub enum Notice {
     },
 }
 
-// === impl Limiter ===
+// === impl FloodFilter ===
 
-impl Limiter {
+impl FloodFilter {
     /// Whether all limits allow this event, which arrived at `at`. Otherwise it counts as suppressed.
     pub fn allows(
         &mut self,
         event: &GlusterEvent,
         limits: &BTreeMap<EventPattern, RateLimit>,
-        at: SystemTime,
+        at: Moment,
     ) -> bool {
         let matching = limits.iter().filter(|(pattern, _)| pattern.matches(event));
         let matching: Vec<_> = matching.collect();
         for (pattern, limit) in &matching {
-            let window = self.window(pattern, **limit, at);
-            if window.passed >= limit.events() {
+            let window = self.window(pattern, **limit);
+            if !window.limiter.wait(limit.rate(), at.monotonic).is_zero() {
                 window.suppress(at);
                 return false;
             }
         }
         for (pattern, limit) in matching {
-            self.window(pattern, *limit, at).passed += 1;
+            let window = self.window(pattern, *limit);
+            window.limiter.record(1, limit.rate(), at.monotonic);
         }
         true
     }
 
-    fn window(&mut self, pattern: &EventPattern, limit: RateLimit, at: SystemTime) -> &mut Window {
+    fn window(&mut self, pattern: &EventPattern, limit: RateLimit) -> &mut Window {
         let window = self.windows.entry(pattern.clone());
         let window = window.or_insert(Window {
             limit,
-            begin: at,
-            passed: 0,
+            limiter: RateLimiter::default(),
             flood: None,
         });
-        window.limit = limit;
-        if elapsed(window.begin, at) >= limit.period() {
-            (window.begin, window.passed) = (at, 0);
+        // Otherwise, a change from `1/h` to `1/s` would take effect only after the hour.
+        if window.limit.period() != limit.period() {
+            window.limiter = RateLimiter::default();
         }
+        window.limit = limit;
         window
     }
 
@@ -108,20 +111,20 @@ impl Limiter {
     pub fn notices(
         &mut self,
         limits: &BTreeMap<EventPattern, RateLimit>,
-        now: SystemTime,
+        now: Moment,
     ) -> Vec<Notice> {
         let mut notices = Vec::new();
         self.windows.retain(|pattern, window| {
             let is_limited = limits.contains_key(pattern);
             window.push_notices(pattern, now, !is_limited, &mut notices);
-            let is_used = elapsed(window.begin, now) < window.limit.period();
+            let is_used = !window.limiter.is_idle(now.monotonic);
             is_limited && (is_used || window.flood.is_some())
         });
         notices
     }
 
     /// Ends all floods, and returns their notices.
-    pub fn finish(&mut self, now: SystemTime) -> Vec<Notice> {
+    pub fn finish(&mut self, now: Moment) -> Vec<Notice> {
         self.notices(&BTreeMap::new(), now)
     }
 }
@@ -129,9 +132,9 @@ impl Limiter {
 // === impl Window ===
 
 impl Window {
-    fn suppress(&mut self, at: SystemTime) {
+    fn suppress(&mut self, at: Moment) {
         let flood = self.flood.get_or_insert(Flood {
-            from: at,
+            from: at.wall,
             to: at,
             suppressed: 0,
             is_reported: false,
@@ -143,7 +146,7 @@ impl Window {
     fn push_notices(
         &mut self,
         pattern: &EventPattern,
-        now: SystemTime,
+        now: Moment,
         ends_now: bool,
         notices: &mut Vec<Notice>,
     ) {
@@ -159,32 +162,32 @@ impl Window {
                 from: flood.from,
             });
         }
-        if ends_now || elapsed(flood.to, now) >= limit.period() {
+        if ends_now || now.monotonic >= flood.to.monotonic + limit.period() {
             notices.push(Notice::FloodEnded {
                 pattern,
                 limit,
                 suppressed: flood.suppressed,
                 from: flood.from,
-                to: flood.to,
+                to: flood.to.wall,
             });
             self.flood = None;
         }
     }
 }
 
-/// The time between two moments; zero if the clock was set back.
-fn elapsed(earlier: SystemTime, later: SystemTime) -> Duration {
-    later.duration_since(earlier).unwrap_or_default()
-}
-
 #[cfg(test)]
 mod tests {
-    use std::time::UNIX_EPOCH;
+    use std::sync::LazyLock;
+    use std::time::Duration;
 
     use super::*;
 
-    fn at(seconds: u64) -> SystemTime {
-        UNIX_EPOCH + Duration::from_secs(seconds)
+    fn at(seconds: u64) -> Moment {
+        static START: LazyLock<Moment> = LazyLock::new(Moment::now);
+        Moment {
+            wall: START.wall + Duration::from_secs(seconds),
+            monotonic: START.monotonic + Duration::from_secs(seconds),
+        }
     }
 
     fn limits(pairs: &[(&str, &str)]) -> BTreeMap<EventPattern, RateLimit> {
@@ -199,46 +202,46 @@ mod tests {
         let limits = limits(&[("CLIENT_*", "2/m")]);
         let client = GlusterEvent::from_datagram(b"7 97 client_uid=c").unwrap();
         let volume = GlusterEvent::from_datagram(b"7 3 name=gv1").unwrap();
-        let mut limiter = Limiter::default();
-        let passed = (0..5).map(|second| limiter.allows(&client, &limits, at(second)));
+        let mut filter = FloodFilter::default();
+        let passed = (0..5).map(|second| filter.allows(&client, &limits, at(second)));
         assert_eq!(
             passed.collect::<Vec<_>>(),
             [true, true, false, false, false]
         );
-        assert!(limiter.allows(&volume, &limits, at(5)));
+        assert!(filter.allows(&volume, &limits, at(5)));
 
         let pattern: EventPattern = "CLIENT_*".parse().unwrap();
         let limit: RateLimit = "2/m".parse().unwrap();
         let begins = Notice::FloodBegan {
             pattern: pattern.clone(),
             limit,
-            from: at(2),
+            from: at(2).wall,
         };
-        assert_eq!(limiter.notices(&limits, at(6)), [begins]);
-        assert_eq!(limiter.notices(&limits, at(63)), []);
+        assert_eq!(filter.notices(&limits, at(6)), [begins]);
+        assert_eq!(filter.notices(&limits, at(63)), []);
         // The next period allows more events, but belongs to the same flood.
-        let passed = (60..64).map(|second| limiter.allows(&client, &limits, at(second)));
+        let passed = (60..64).map(|second| filter.allows(&client, &limits, at(second)));
         assert_eq!(passed.collect::<Vec<_>>(), [true, true, false, false]);
-        assert_eq!(limiter.notices(&limits, at(122)), []);
+        assert_eq!(filter.notices(&limits, at(122)), []);
         let ends = Notice::FloodEnded {
             pattern,
             limit,
             suppressed: 5,
-            from: at(2),
-            to: at(63),
+            from: at(2).wall,
+            to: at(63).wall,
         };
-        assert_eq!(limiter.notices(&limits, at(123)), [ends]);
-        assert_eq!(limiter.notices(&limits, at(500)), []);
-        assert!(limiter.windows.is_empty());
+        assert_eq!(filter.notices(&limits, at(123)), [ends]);
+        assert_eq!(filter.notices(&limits, at(500)), []);
+        assert!(filter.windows.is_empty());
     }
 
     #[test]
     fn flood_ends_when_its_limit_is_removed() {
         let few = limits(&[("*", "0/h")]);
         let event = GlusterEvent::from_datagram(b"7 3 name=gv1").unwrap();
-        let mut limiter = Limiter::default();
-        assert!(!limiter.allows(&event, &few, at(1)));
-        let notices = limiter.finish(at(2));
+        let mut filter = FloodFilter::default();
+        assert!(!filter.allows(&event, &few, at(1)));
+        let notices = filter.finish(at(2));
         assert!(
             matches!(
                 notices[..],
@@ -249,7 +252,29 @@ mod tests {
             ),
             "{notices:?}"
         );
-        assert!(limiter.allows(&event, &BTreeMap::new(), at(3)));
+        assert!(filter.allows(&event, &BTreeMap::new(), at(3)));
+    }
+
+    #[test]
+    fn period_ends_although_the_clock_was_set_back() {
+        let limits = limits(&[("*", "1/s")]);
+        let event = GlusterEvent::from_datagram(b"7 3 name=gv1").unwrap();
+        let mut filter = FloodFilter::default();
+        let set_back = Moment {
+            wall: at(1).wall,
+            ..at(3_601)
+        };
+        let passed = [at(3_600), at(3_600), set_back].map(|at| filter.allows(&event, &limits, at));
+        assert_eq!(passed, [true, false, true]);
+    }
+
+    #[test]
+    fn changed_limit_applies_at_once() {
+        let event = GlusterEvent::from_datagram(b"7 3 name=gv1").unwrap();
+        let mut filter = FloodFilter::default();
+        let passed = [(0, "1/h"), (1, "1/h"), (2, "2/h"), (3, "2/h"), (4, "1/s")]
+            .map(|(second, limit)| filter.allows(&event, &limits(&[("*", limit)]), at(second)));
+        assert_eq!(passed, [true, false, true, false, true]);
     }
 
     #[test]
@@ -258,9 +283,9 @@ mod tests {
         let named = |name: &str| {
             GlusterEvent::from_datagram(format!("7 3 name={name}").as_bytes()).unwrap()
         };
-        let mut limiter = Limiter::default();
+        let mut filter = FloodFilter::default();
         let events = ["gv1", "gv1", "gv2", "gv2", "gv2", "gv2", "gv2"].map(named);
-        let passed = events.map(|event| limiter.allows(&event, &both, at(1)));
+        let passed = events.map(|event| filter.allows(&event, &both, at(1)));
         assert_eq!(passed, [true, false, true, true, true, true, false]);
     }
 }
