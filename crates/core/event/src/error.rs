@@ -2,6 +2,11 @@ use thiserror::Error;
 
 use crate::NUMBER_BYTES_MAX;
 
+/// The beginning of a rejected value, for error messages.
+pub(crate) fn beginning(text: &str) -> String {
+    text.chars().take(64).collect()
+}
+
 /// Why an event or a transaction is rejected. Each message says what is wrong and how to correct it.
 #[derive(Debug, Error)]
 pub enum EventError {

@@ -4,10 +4,10 @@ use std::str::FromStr;
 
 use thiserror::Error;
 
+use crate::error::beginning;
 use crate::frame_view::EventView;
 use crate::json_cursor::string_of;
 use crate::json_text::push_json_string;
-use crate::new_event::beginning;
 use crate::payload_path::{PayloadPath, PayloadPathError};
 use crate::readable::NUMBER_BYTES_MAX;
 use crate::summary::Rules;

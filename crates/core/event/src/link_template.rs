@@ -8,9 +8,9 @@ use jiff::SignedDuration;
 use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, utf8_percent_encode};
 use thiserror::Error;
 
+use crate::error::beginning;
 use crate::frame_view::EventView;
 use crate::json_cursor::string_of;
-use crate::new_event::beginning;
 use crate::payload_path::{PayloadPath, PayloadPathError};
 use crate::timestamp::Timestamp;
 

@@ -5,9 +5,9 @@ use serde::de::{self, Deserializer, Visitor};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
+use crate::error::beginning;
 use crate::json_text::{push_json_string, push_minified};
 use crate::readable::check_readable;
-use crate::request_parser::{self, RequestForm};
 use crate::timestamp::TimeText;
 use crate::{EventError, Limits, Timestamp};
 
@@ -58,38 +58,7 @@ pub struct Stamp<'a> {
     pub publisher: &'a str,
 }
 
-impl<'a> NewEvent<'a> {
-    /// Parses one event object.
-    ///
-    /// # Errors
-    /// [`EventError::Malformed`] with the position and the reason; unknown fields are errors too.
-    pub fn parse(json: &'a [u8]) -> Result<NewEvent<'a>, EventError> {
-        let limits = Limits {
-            filter_keys: usize::MAX,
-            ..Limits::default()
-        };
-        request_parser::read_event(json, &limits)
-    }
-
-    /// Parses `{"Events":[…]}`.
-    ///
-    /// # Errors
-    /// As [`NewEvent::parse`], and when there are no events or more than the limits allow.
-    pub fn parse_transaction(
-        json: &'a [u8],
-        limits: &Limits,
-    ) -> Result<Vec<NewEvent<'a>>, EventError> {
-        request_parser::read_events(json, RequestForm::Transaction, limits)
-    }
-
-    /// Parses a line of a stream of transactions: `{"Events":[…]}`, or a single event.
-    ///
-    /// # Errors
-    /// As [`NewEvent::parse_transaction`].
-    pub fn parse_line(json: &'a [u8], limits: &Limits) -> Result<Vec<NewEvent<'a>>, EventError> {
-        request_parser::read_events(json, RequestForm::Line, limits)
-    }
-
+impl NewEvent<'_> {
     /// Checks the event against the rules and limits, except for its total size and the content of its
     /// payload, which [`NewEvent::push_body`] checks.
     ///
@@ -256,11 +225,6 @@ impl<'a> NewEvent<'a> {
         out.push(b'}');
         Ok(())
     }
-}
-
-/// The beginning of a rejected value, for error messages.
-pub(crate) fn beginning(text: &str) -> String {
-    text.chars().take(64).collect()
 }
 
 fn check_text(

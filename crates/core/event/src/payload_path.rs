@@ -5,10 +5,10 @@ use std::sync::Arc;
 use memchr::memmem::Finder;
 use thiserror::Error;
 
+use crate::error::beginning;
 use crate::json_cursor::{JsonCursor, fields_of, items_of};
 use crate::json_skip::{ContainerScan, end_of_string};
 use crate::json_text::{may_escape_differently, push_json_string};
-use crate::new_event::beginning;
 
 /// How long the text of a path may be.
 const PATH_BYTES_MAX: usize = 512;

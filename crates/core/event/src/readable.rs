@@ -13,7 +13,7 @@
 use std::ops::Range;
 
 use crate::EventError;
-use crate::new_event::beginning;
+use crate::error::beginning;
 
 /// Maximum length of a number in a payload, in characters.
 pub const NUMBER_BYTES_MAX: usize = 1_000;

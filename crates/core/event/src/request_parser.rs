@@ -13,9 +13,43 @@ use serde_json::value::RawValue;
 use crate::new_event::Text;
 use crate::{DEFAULT_NAMESPACE, EventError, Limits, NewEvent, Timestamp};
 
+impl<'a> NewEvent<'a> {
+    /// Parses one event object.
+    ///
+    /// # Errors
+    /// [`EventError::Malformed`] with the position and the reason; unknown fields are errors too.
+    pub fn parse(json: &'a [u8]) -> Result<NewEvent<'a>, EventError> {
+        let limits = Limits {
+            filter_keys: usize::MAX,
+            ..Limits::default()
+        };
+        let parser = LimitedParser::new(&limits);
+        parser.read(RequestForm::Event.name(), json, EventSeed(&parser))
+    }
+
+    /// Parses `{"Events":[…]}`.
+    ///
+    /// # Errors
+    /// As [`NewEvent::parse`], and when there are no events or more than the limits allow.
+    pub fn parse_transaction(
+        json: &'a [u8],
+        limits: &Limits,
+    ) -> Result<Vec<NewEvent<'a>>, EventError> {
+        read_events(json, RequestForm::Transaction, limits)
+    }
+
+    /// Parses a line of a stream of transactions: `{"Events":[…]}`, or a single event.
+    ///
+    /// # Errors
+    /// As [`NewEvent::parse_transaction`].
+    pub fn parse_line(json: &'a [u8], limits: &Limits) -> Result<Vec<NewEvent<'a>>, EventError> {
+        read_events(json, RequestForm::Line, limits)
+    }
+}
+
 /// The expected form of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RequestForm {
+enum RequestForm {
     /// One event.
     Event,
     /// `{"Events":[…]}`.
@@ -101,7 +135,7 @@ fn detail_of(error: &serde_json::Error) -> String {
 }
 
 /// Parses a request of this form into its events.
-pub(crate) fn read_events<'a>(
+fn read_events<'a>(
     json: &'a [u8],
     form: RequestForm,
     limits: &Limits,
@@ -116,12 +150,6 @@ pub(crate) fn read_events<'a>(
         return Err(EventError::NoEvents);
     }
     Ok(events)
-}
-
-/// Parses one event.
-pub(crate) fn read_event<'a>(json: &'a [u8], limits: &Limits) -> Result<NewEvent<'a>, EventError> {
-    let parser = LimitedParser::new(limits);
-    parser.read(RequestForm::Event.name(), json, EventSeed(&parser))
 }
 
 /// The JSON field names.

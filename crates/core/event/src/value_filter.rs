@@ -3,10 +3,10 @@
 use thiserror::Error;
 
 use crate::condition::{Attribute, Condition};
+use crate::error::beginning;
 use crate::frame_view::EventView;
 use crate::group_field::{CUT_MARK, GroupField, GroupFieldError, outside_quotes, push_json};
 use crate::needle::Needle;
-use crate::new_event::beginning;
 use crate::severity::{Severity, SeverityError};
 use crate::summary::Rules;
 

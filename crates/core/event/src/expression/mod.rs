@@ -31,9 +31,9 @@ use self::plan::Plan;
 use self::required_texts::RequiredTexts;
 use self::rules::ExpressionAnalysis;
 use crate::condition::Condition;
+use crate::error::beginning;
 use crate::frame_view::EventView;
 use crate::json_text::push_json_string;
-use crate::new_event::beginning;
 use crate::search::Search;
 use crate::summary::Rules;
 

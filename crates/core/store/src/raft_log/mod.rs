@@ -167,7 +167,16 @@ impl RaftLog {
         )?;
         let flusher = Arc::new(Mutex::new(flusher));
         #[cfg(feature = "simulated")]
-        shared.simulated_flusher.set_flusher(&flusher, dir);
+        {
+            // The flusher owns `shared`, so a strong reference would never be dropped.
+            let flusher = Arc::downgrade(&flusher);
+            let flush = move || {
+                if let Some(flusher) = flusher.upgrade() {
+                    flusher.lock().work();
+                }
+            };
+            shared.simulated_flusher.set_flusher(Arc::new(flush), dir);
+        }
         // A simulation has no threads: the flusher runs in tasks.
         let thread = match cfg!(feature = "simulated") {
             true => None,

@@ -2,40 +2,38 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, OnceLock};
 
-use parking_lot::Mutex;
 use tidings_platform::simulated::world;
 
-use super::flusher::Flusher;
+/// Writes and syncs what was appended.
+type Flush = Arc<dyn Fn() + Send + Sync>;
 
 /// Schedules the flusher when there is work. At most one task is scheduled; it also writes what is
 /// appended before it runs.
 #[derive(Default)]
 pub(crate) struct SimulatedFlusher {
-    flusher: OnceLock<(Weak<Mutex<Flusher>>, PathBuf)>,
+    flusher: OnceLock<(Flush, PathBuf)>,
     is_due: Arc<AtomicBool>,
 }
 
 impl SimulatedFlusher {
-    pub(crate) fn set_flusher(&self, flusher: &Arc<Mutex<Flusher>>, dir: &Path) {
+    pub(crate) fn set_flusher(&self, flush: Flush, dir: &Path) {
         // Called only once, when the log is opened.
-        let _ = self.flusher.set((Arc::downgrade(flusher), dir.to_owned()));
+        let _ = self.flusher.set((flush, dir.to_owned()));
     }
 
     pub(crate) fn schedule(&self) {
-        let Some((flusher, dir)) = self.flusher.get() else {
+        let Some((flush, dir)) = self.flusher.get() else {
             return;
         };
         if self.is_due.swap(true, Ordering::Relaxed) {
             return;
         }
-        let (flusher, is_due) = (flusher.clone(), Arc::clone(&self.is_due));
+        let (flush, is_due) = (Arc::clone(flush), Arc::clone(&self.is_due));
         world::run_after(world::flush_pause(dir), move || {
             is_due.store(false, Ordering::Relaxed);
-            if let Some(flusher) = flusher.upgrade() {
-                flusher.lock().work();
-            }
+            flush();
         });
     }
 }
