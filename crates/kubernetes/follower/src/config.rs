@@ -3,6 +3,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use tidings_kubernetes_client::Config as ClientConfig;
+use tidings_settings::{
+    File, HOUR, InstanceField, List, NamedInstances, OrAuto, OrOff, SECOND, Switch, Text, TimeSpan,
+    YEAR, section,
+};
 
 /// The item of `kinds` that stands for the default kinds.
 pub(crate) const DEFAULTS: &str = "defaults";
@@ -19,61 +23,90 @@ const DEFAULT_KINDS: [&str; 8] = [
 /// Further default kinds, unless namespaces are selected: a Role cannot grant them.
 const DEFAULT_CLUSTER_KINDS: [&str; 2] = ["nodes", "namespaces"];
 
-/// `[kubernetes]`: a cluster whose objects and Events are copied to the timeline.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KubernetesConfig {
-    /// Whether to follow the cluster. `None`: if any other setting differs from its default.
-    pub enabled: Option<bool>,
-    /// The kubeconfig. `None`: that of `kubectl`, or the Pod's service account.
-    pub kubeconfig: Option<PathBuf>,
-    /// The context in the kubeconfig. `None`: the current one.
-    pub context: Option<String>,
-    /// The API server's URL, instead of a kubeconfig.
-    pub address: Option<String>,
-    /// File with the token for `address`.
-    pub token_file: Option<PathBuf>,
-    /// PEM file with the CA certificates for `address`.
-    pub ca_file: Option<PathBuf>,
-    /// Namespaces to follow. Empty: all.
-    pub namespaces: Vec<String>,
-    /// Kinds to follow, as `kubectl` names them.
-    pub kinds: Vec<String>,
-    /// Selects the objects in namespaces, except Events.
-    pub label_selector: Option<String>,
-    /// Whether the values of `env` are stored.
-    pub env_values: bool,
-    /// Whether the values of ConfigMaps are stored.
-    pub config_map_values: bool,
-    /// Shortest time between two stored repeats of one Event.
-    pub repeat_interval: Duration,
-    /// Time after which a watch is reopened.
-    pub watch_timeout: Duration,
-    /// How long the cluster keeps Events.
-    pub event_ttl: Duration,
-    /// `[kubernetes.clusters.NAME]`: further clusters by name. Their own `clusters` are empty.
-    pub clusters: BTreeMap<String, KubernetesConfig>,
-}
+/// The table of the named clusters.
+pub(crate) const CLUSTERS: &str = "kubernetes.clusters";
+const INSTANCES: NamedInstances = NamedInstances {
+    table: CLUSTERS,
+    noun: "cluster",
+    except: &["enabled"],
+    field: &InstanceField::<KubernetesConfig>(|c| &mut c.clusters),
+};
+const NAMESPACES: List = List {
+    what: "names of namespaces",
+    example: "shop",
+    is_valid: is_namespace,
+};
+const KINDS: List = List {
+    what: "kinds as kubectl names them",
+    example: "certificates.cert-manager.io",
+    is_valid: is_kind_name,
+};
 
-impl Default for KubernetesConfig {
-    fn default() -> KubernetesConfig {
-        KubernetesConfig {
-            enabled: None,
-            kubeconfig: None,
-            context: None,
-            address: None,
-            token_file: None,
-            ca_file: None,
-            namespaces: Vec::new(),
-            kinds: vec![DEFAULTS.to_owned()],
-            label_selector: None,
-            env_values: false,
-            config_map_values: false,
-            repeat_interval: Duration::from_secs(10),
-            watch_timeout: Duration::from_secs(60),
-            // The default of the API server's `--event-ttl`.
-            event_ttl: Duration::from_secs(3600),
-            clusters: BTreeMap::new(),
-        }
+section! {
+    /// Copies the objects and Events of a Kubernetes cluster to the timeline: see `docs/kubernetes.md`. The leader does
+    /// this, so all servers need the same settings. Each further cluster has a table of its own, such as
+    /// `[kubernetes.clusters.berlin]`. It has the same settings except `kubernetes.enabled`, and inherits no values
+    /// from `[kubernetes]`. Its namespaces on the timeline begin with its name: `berlin/default`.
+    #[section(kubernetes, INSTANCES)]
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct KubernetesConfig {
+        /// Whether to follow the cluster of this table. `"auto"` does if another of its settings differs from the
+        /// default. `--kubernetes` sets it.
+        #[setting(OrAuto(Switch))]
+        enabled: Option<bool> = None,
+        /// Kubeconfig with the cluster's address and credentials. `"auto"` uses the files in `KUBECONFIG`, or else
+        /// `~/.kube/config`, or else the Pod's service account.
+        #[setting(OrAuto(File))]
+        kubeconfig: Option<PathBuf> = None,
+        /// Context in the kubeconfig. `"auto"` uses the one that is current when the agent starts.
+        #[setting(OrAuto(Text))]
+        context: Option<String> = None,
+        /// URL of the API server or of `kubectl proxy`, instead of a kubeconfig.
+        #[setting(OrOff(Text))]
+        address: Option<String> = None,
+        /// File with the token for `kubernetes.address`. It may change while the agent runs.
+        #[setting(OrOff(File))]
+        token_file: Option<PathBuf> = None,
+        /// PEM file with the CA certificates to trust for `kubernetes.address`. `"off"` uses the system's CA
+        /// certificates.
+        #[setting(OrOff(File))]
+        ca_file: Option<PathBuf> = None,
+        /// Namespaces to follow; a Role in each suffices. By default, these are all namespaces.
+        #[setting(NAMESPACES)]
+        namespaces: Vec<String> = Vec::new(),
+        /// Kinds to follow. `defaults` stands for Events, Deployments, ReplicaSets, StatefulSets, DaemonSets, Jobs,
+        /// CronJobs and Pods, and without `kubernetes.namespaces` also for Nodes and Namespaces. A custom resource is
+        /// followed as soon as it is defined.
+        #[setting(KINDS)]
+        kinds: Vec<String> = vec![DEFAULTS.to_owned()],
+        /// Follows only objects with these labels, such as `team=shop,tier!=test`. It does not apply to Events, or to
+        /// kinds without a namespace.
+        #[setting(OrOff(Text))]
+        label_selector: Option<String> = None,
+        /// Whether to store the values of environment variables, and of the HTTP headers of probes. Otherwise, the
+        /// timeline shows only that a value changed.
+        #[setting(Switch)]
+        env_values: bool = false,
+        /// Whether to store the values of ConfigMaps, if `kubernetes.kinds` has them. Those of Secrets are never
+        /// stored.
+        #[setting(Switch)]
+        config_map_values: bool = false,
+        /// An Event that Kubernetes counts up is stored again at most once in this time, with its latest count. Repeats
+        /// are stored earlier when they have 4 MiB in one watch.
+        #[setting(TimeSpan(SECOND..=HOUR))]
+        repeat_interval: Duration = Duration::from_secs(10),
+        /// Time after which each watch is reopened. A silent connection or a revoked permission is noticed only then.
+        #[setting(TimeSpan(SECOND..=HOUR))]
+        watch_timeout: Duration = Duration::from_secs(60),
+        /// How long the cluster keeps Events: the API server's `--event-ttl`. A longer interruption is reported as a
+        /// gap.
+        #[setting(TimeSpan(SECOND..=YEAR))]
+        // The default is that of the API server.
+        event_ttl: Duration = Duration::from_secs(3600),
+    }
+    other_fields {
+        /// `[kubernetes.clusters.NAME]`: further clusters by name. Their own `clusters` are empty.
+        clusters: BTreeMap<String, KubernetesConfig>,
     }
 }
 
@@ -114,4 +147,15 @@ impl KubernetesConfig {
         }
         names
     }
+}
+
+/// Whether a text is a DNS label, as the name of a namespace must be.
+fn is_namespace(text: &str) -> bool {
+    let is_allowed = |it: char| it.is_ascii_lowercase() || it.is_ascii_digit() || it == '-';
+    (1..=63).contains(&text.len()) && text.chars().all(is_allowed)
+}
+
+fn is_kind_name(text: &str) -> bool {
+    let is_allowed = |it: char| it.is_ascii_alphanumeric() || matches!(it, '-' | '.');
+    !text.is_empty() && text.chars().all(is_allowed)
 }

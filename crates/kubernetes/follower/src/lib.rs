@@ -23,6 +23,5 @@ mod tracker;
 mod update;
 mod watch;
 
-pub use config::KubernetesConfig;
+pub use config::{KubernetesConfig, SECTION};
 pub use converter::{ConvertedEvent, Converter, Effect};
-pub use section::SECTION;

@@ -1,20 +1,15 @@
-//! `[kubernetes]` in the configuration of an agent, and the followers that it stands for.
+//! Checks `[kubernetes]`, and creates a follower for each of its clusters.
 
 use std::error::Error;
 use std::path::Path;
 
 use tidings_error_chain::error_chain;
-use tidings_settings::{
-    Conflict, File, HOUR, InstanceField, List, NamedInstances, OrAuto, OrOff, SECOND, Section,
-    Setting, Switch, Text, TimeSpan, YEAR,
-};
+use tidings_settings::{Conflict, Section};
 use tidings_source::{Host, Instances, SourceConfig};
 
-use crate::config::{DEFAULTS, KubernetesConfig};
+use crate::config::{CLUSTERS, DEFAULTS, KubernetesConfig, SECTION};
 use crate::requests::KubernetesSource;
 
-/// The table of the named clusters.
-const CLUSTERS: &str = "kubernetes.clusters";
 /// Maximum number of watches of one cluster. Each has a connection, and a position in the cursor's record.
 const WATCHES_MAX: usize = 256;
 
@@ -101,135 +96,6 @@ impl SourceConfig for KubernetesConfig {
         Ok(Instances::new(sources))
     }
 }
-
-/// Whether a text is a DNS label, as the name of a namespace must be.
-fn is_namespace(text: &str) -> bool {
-    let is_allowed = |it: char| it.is_ascii_lowercase() || it.is_ascii_digit() || it == '-';
-    (1..=63).contains(&text.len()) && text.chars().all(is_allowed)
-}
-
-fn is_kind_name(text: &str) -> bool {
-    let is_allowed = |it: char| it.is_ascii_alphanumeric() || matches!(it, '-' | '.');
-    !text.is_empty() && text.chars().all(is_allowed)
-}
-
-type Field<T, F> = tidings_settings::Field<KubernetesConfig, T, F>;
-
-/// The settings of [`KubernetesConfig`].
-pub static SECTION: Section = Section {
-    name: "kubernetes",
-    description: "Copies the objects and Events of a Kubernetes cluster to the timeline: see \
-                  `docs/kubernetes.md`. The leader does this, so all servers need the same \
-                  settings. Each further cluster has a table of its own, such as \
-                  `[kubernetes.clusters.berlin]`. It has the same settings except \
-                  `kubernetes.enabled`, and inherits no values from `[kubernetes]`. Its namespaces \
-                  on the timeline begin with its name: `berlin/default`.",
-    instances: Some(NamedInstances {
-        table: CLUSTERS,
-        noun: "cluster",
-        except: &["enabled"],
-        field: &InstanceField::<KubernetesConfig>(|c| &mut c.clusters),
-    }),
-    settings: &[
-        Setting::new(
-            "kubernetes.enabled",
-            &Field::new(|c| &mut c.enabled, OrAuto(Switch)),
-            "Whether to follow the cluster of this table. `\"auto\"` does if another of its \
-             settings differs from the default. `--kubernetes` sets it.",
-        ),
-        Setting::new(
-            "kubernetes.kubeconfig",
-            &Field::new(|c| &mut c.kubeconfig, OrAuto(File)),
-            "Kubeconfig with the cluster's address and credentials. `\"auto\"` uses the files in \
-             `KUBECONFIG`, or else `~/.kube/config`, or else the Pod's service account.",
-        ),
-        Setting::new(
-            "kubernetes.context",
-            &Field::new(|c| &mut c.context, OrAuto(Text)),
-            "Context in the kubeconfig. `\"auto\"` uses the one that is current when the agent \
-             starts.",
-        ),
-        Setting::new(
-            "kubernetes.address",
-            &Field::new(|c| &mut c.address, OrOff(Text)),
-            "URL of the API server or of `kubectl proxy`, instead of a kubeconfig.",
-        ),
-        Setting::new(
-            "kubernetes.token_file",
-            &Field::new(|c| &mut c.token_file, OrOff(File)),
-            "File with the token for `kubernetes.address`. It may change while the agent runs.",
-        ),
-        Setting::new(
-            "kubernetes.ca_file",
-            &Field::new(|c| &mut c.ca_file, OrOff(File)),
-            "PEM file with the CA certificates to trust for `kubernetes.address`. `\"off\"` uses \
-             the system's CA certificates.",
-        ),
-        Setting::new(
-            "kubernetes.namespaces",
-            &Field::new(
-                |c| &mut c.namespaces,
-                List {
-                    what: "names of namespaces",
-                    example: "shop",
-                    is_valid: is_namespace,
-                },
-            ),
-            "Namespaces to follow; a Role in each suffices. By default, these are all namespaces.",
-        ),
-        Setting::new(
-            "kubernetes.kinds",
-            &Field::new(
-                |c| &mut c.kinds,
-                List {
-                    what: "kinds as kubectl names them",
-                    example: "certificates.cert-manager.io",
-                    is_valid: is_kind_name,
-                },
-            ),
-            "Kinds to follow. `defaults` stands for Events, Deployments, ReplicaSets, \
-             StatefulSets, DaemonSets, Jobs, CronJobs and Pods, and without \
-             `kubernetes.namespaces` also for Nodes and Namespaces. A custom resource is followed \
-             as soon as it is defined.",
-        ),
-        Setting::new(
-            "kubernetes.label_selector",
-            &Field::new(|c| &mut c.label_selector, OrOff(Text)),
-            "Follows only objects with these labels, such as `team=shop,tier!=test`. It does not \
-             apply to Events, or to kinds without a namespace.",
-        ),
-        Setting::new(
-            "kubernetes.env_values",
-            &Field::new(|c| &mut c.env_values, Switch),
-            "Whether to store the values of environment variables, and of the HTTP headers of \
-             probes. Otherwise, the timeline shows only that a value changed.",
-        ),
-        Setting::new(
-            "kubernetes.config_map_values",
-            &Field::new(|c| &mut c.config_map_values, Switch),
-            "Whether to store the values of ConfigMaps, if `kubernetes.kinds` has them. Those of \
-             Secrets are never stored.",
-        ),
-        Setting::new(
-            "kubernetes.repeat_interval",
-            &Field::new(|c| &mut c.repeat_interval, TimeSpan(SECOND..=HOUR)),
-            "An Event that Kubernetes counts up is stored again at most once in this time, with \
-             its latest count. Repeats are stored earlier when they have 4 MiB in one watch.",
-        ),
-        Setting::new(
-            "kubernetes.watch_timeout",
-            &Field::new(|c| &mut c.watch_timeout, TimeSpan(SECOND..=HOUR)),
-            "Time after which each watch is reopened. A silent connection or a revoked permission \
-             is noticed only then.",
-        ),
-        Setting::new(
-            "kubernetes.event_ttl",
-            &Field::new(|c| &mut c.event_ttl, TimeSpan(SECOND..=YEAR)),
-            "How long the cluster keeps Events: the API server's `--event-ttl`. A longer \
-             interruption is reported as a gap.",
-        ),
-    ],
-};
 
 #[cfg(test)]
 mod tests {

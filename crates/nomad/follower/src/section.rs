@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use tidings_nomad_client::{Config as ClientConfig, Tls};
 use tidings_settings::{
-    Conflict, DAY, File, InstanceField, List, NamedInstances, OrOff, SECOND, Secret, Section,
-    Setting, Text, TimeSpan,
+    Conflict, DAY, File, InstanceField, List, NamedInstances, OrOff, SECOND, Secret, Section, Text,
+    TimeSpan, section,
 };
 use tidings_source::{Host, Instances, Scope, SourceConfig};
 
@@ -19,54 +19,86 @@ use crate::source::instances;
 /// The table of the named clusters.
 const CLUSTERS: &str = "nomad.clusters";
 
-/// `[nomad]`: a Nomad cluster whose events are copied to the timeline.
-#[derive(Clone, PartialEq, Eq)]
-pub struct NomadConfig {
-    /// Addresses of Nomad agents, in the form of `NOMAD_ADDR`. Empty: no cluster is followed.
-    pub addresses: Vec<String>,
-    /// ACL token.
-    pub token: Option<String>,
-    /// File with the ACL token, read before each request.
-    pub token_file: Option<PathBuf>,
-    /// Regions to follow. Empty: the region of the agents.
-    pub regions: Vec<String>,
-    /// Namespace to follow. `None`: all.
-    pub namespace: Option<String>,
-    /// Topics to follow. Empty: all.
-    pub topics: Vec<String>,
-    /// Interval of the regular comparison with all of Nomad's objects.
-    pub compare_every: Duration,
-    /// PEM file with the trusted CA certificates. `None`: those of the system.
-    pub tls_ca: Option<PathBuf>,
-    /// PEM file with this server's client certificate.
-    pub tls_cert: Option<PathBuf>,
-    /// PEM file with the private key of the client certificate.
-    pub tls_key: Option<PathBuf>,
-    /// Name in the certificates of the agents. `None`: the host of their address.
-    pub tls_server_name: Option<String>,
-    /// Configuration file of `tidings logs run`. `None`: the agent collects no logs.
-    pub task_logs: Option<PathBuf>,
-    /// `[nomad.clusters.NAME]`: further clusters by name. Their own `clusters` are empty.
-    pub clusters: BTreeMap<String, NomadConfig>,
-}
+const INSTANCES: NamedInstances = NamedInstances {
+    table: CLUSTERS,
+    noun: "cluster",
+    except: &["task_logs"],
+    field: &InstanceField::<NomadConfig>(|c| &mut c.clusters),
+};
+const ADDRESSES: List = List {
+    what: "addresses of Nomad agents",
+    example: "http://10.0.0.1:4646",
+    is_valid: |text| text.parse::<tidings_nomad_client::Address>().is_ok(),
+};
+const REGIONS: List = List {
+    what: "names of regions",
+    example: "global",
+    is_valid: |text| !text.is_empty() && !text.contains('/'),
+};
+const TOPICS: List = List {
+    what: "topics of Nomad",
+    example: "Allocation",
+    is_valid: |text| !text.is_empty() && !text.contains([':', '*']),
+};
 
-impl Default for NomadConfig {
-    fn default() -> NomadConfig {
-        NomadConfig {
-            addresses: Vec::new(),
-            token: None,
-            token_file: None,
-            regions: Vec::new(),
-            namespace: None,
-            topics: Vec::new(),
-            compare_every: Duration::from_secs(600),
-            tls_ca: None,
-            tls_cert: None,
-            tls_key: None,
-            tls_server_name: None,
-            task_logs: None,
-            clusters: BTreeMap::new(),
-        }
+section! {
+    /// Copies the events of a Nomad cluster to the timeline: see `docs/nomad.md`. The leader does this, so all servers
+    /// need the same settings. `nomad.task_logs` works on every agent. Each further cluster has a table of its own,
+    /// such as `[nomad.clusters.berlin]`. It has the same settings except `nomad.task_logs`, and inherits no values
+    /// from `[nomad]`. Its namespaces on the timeline begin with its name: `berlin/default`.
+    #[section(nomad, INSTANCES)]
+    #[derive(Clone, PartialEq, Eq)]
+    pub struct NomadConfig {
+        /// Addresses of Nomad agents of the cluster. The leader uses one until it stops answering, then the next.
+        /// Without an address, no cluster is followed.
+        #[setting(ADDRESSES)]
+        addresses: Vec<String> = Vec::new(),
+        /// ACL token, if Nomad's access control is enabled: a management token, or a token that may read jobs and nodes
+        /// together with a matching list in `nomad.topics`.
+        #[setting(OrOff(Secret))]
+        token: Option<String> = None,
+        /// File with the ACL token, read before each request.
+        #[setting(OrOff(File))]
+        token_file: Option<PathBuf> = None,
+        /// Regions to follow. By default, this is the region of the Nomad agents. With several regions, namespaces on
+        /// the timeline begin with the region: `eu/default`, or `berlin/eu/default` in a named cluster.
+        #[setting(REGIONS)]
+        regions: Vec<String> = Vec::new(),
+        /// The only Nomad namespace to follow. `"off"` follows all namespaces. Nomad 1.0.0 to 1.0.11 and 1.1.0 to 1.1.5
+        /// cannot stream several, so only comparisons find their changes: set one namespace, or a shorter
+        /// `nomad.compare_every`.
+        #[setting(OrOff(Text))]
+        namespace: Option<String> = None,
+        /// Topics to follow. By default, these are all topics, which requires a management token if Nomad's access
+        /// control is enabled.
+        #[setting(TOPICS)]
+        topics: Vec<String> = Vec::new(),
+        /// Interval at which all of Nomad's objects are listed and compared with the state, even if nothing indicates a
+        /// missed event. Most deletions are found only by this comparison. An unreported change that is undone between
+        /// two comparisons stays unknown.
+        #[setting(TimeSpan(SECOND..=DAY))]
+        compare_every: Duration = Duration::from_secs(600),
+        /// PEM file with the CA certificates to trust for Nomad agents. `"off"` uses the system's CA certificates.
+        #[setting(OrOff(File))]
+        tls_ca: Option<PathBuf> = None,
+        /// PEM file with this server's client certificate, if the Nomad agents require one.
+        #[setting(OrOff(File))]
+        tls_cert: Option<PathBuf> = None,
+        /// PEM file with the private key of `nomad.tls_cert`.
+        #[setting(OrOff(File))]
+        tls_key: Option<PathBuf> = None,
+        /// Name in the certificates of the Nomad agents, such as `server.global.nomad`. `"off"` expects the host of the
+        /// address.
+        #[setting(OrOff(Text))]
+        tls_server_name: Option<String> = None,
+        /// Configuration file of `tidings logs run`. If it is set, this agent collects the logs of the Nomad tasks on
+        /// its node: see `docs/logs.md`.
+        #[setting(OrOff(File))]
+        task_logs: Option<PathBuf> = None,
+    }
+    other_fields {
+        /// `[nomad.clusters.NAME]`: further clusters by name. Their own `clusters` are empty.
+        clusters: BTreeMap<String, NomadConfig>,
     }
 }
 
@@ -177,121 +209,6 @@ impl NomadConfig {
         })
     }
 }
-
-type Field<T, F> = tidings_settings::Field<NomadConfig, T, F>;
-
-/// The settings of [`NomadConfig`].
-pub static SECTION: Section = Section {
-    name: "nomad",
-    description: "Copies the events of a Nomad cluster to the timeline: see `docs/nomad.md`. The \
-                  leader does this, so all servers need the same settings. `nomad.task_logs` \
-                  works on every agent. Each further cluster has a table of its own, such as \
-                  `[nomad.clusters.berlin]`. It has the same settings except `nomad.task_logs`, \
-                  and inherits no values from `[nomad]`. Its namespaces on the timeline begin \
-                  with its name: `berlin/default`.",
-    instances: Some(NamedInstances {
-        table: CLUSTERS,
-        noun: "cluster",
-        except: &["task_logs"],
-        field: &InstanceField::<NomadConfig>(|c| &mut c.clusters),
-    }),
-    settings: &[
-        Setting::new(
-            "nomad.addresses",
-            &Field::new(
-                |c| &mut c.addresses,
-                List {
-                    what: "addresses of Nomad agents",
-                    example: "http://10.0.0.1:4646",
-                    is_valid: |text| text.parse::<tidings_nomad_client::Address>().is_ok(),
-                },
-            ),
-            "Addresses of Nomad agents of the cluster. The leader uses one until it stops \
-             answering, then the next. Without an address, no cluster is followed.",
-        ),
-        Setting::new(
-            "nomad.token",
-            &Field::new(|c| &mut c.token, OrOff(Secret)),
-            "ACL token, if Nomad's access control is enabled: a management token, or a token \
-             that may read jobs and nodes together with a matching list in `nomad.topics`.",
-        ),
-        Setting::new(
-            "nomad.token_file",
-            &Field::new(|c| &mut c.token_file, OrOff(File)),
-            "File with the ACL token, read before each request.",
-        ),
-        Setting::new(
-            "nomad.regions",
-            &Field::new(
-                |c| &mut c.regions,
-                List {
-                    what: "names of regions",
-                    example: "global",
-                    is_valid: |text| !text.is_empty() && !text.contains('/'),
-                },
-            ),
-            "Regions to follow. By default, this is the region of the Nomad agents. With several \
-             regions, namespaces on the timeline begin with the region: `eu/default`, or \
-             `berlin/eu/default` in a named cluster.",
-        ),
-        Setting::new(
-            "nomad.namespace",
-            &Field::new(|c| &mut c.namespace, OrOff(Text)),
-            "The only Nomad namespace to follow. `\"off\"` follows all namespaces. Nomad 1.0.0 to \
-             1.0.11 and 1.1.0 to 1.1.5 cannot stream several, so only comparisons find their \
-             changes: set one namespace, or a shorter `nomad.compare_every`.",
-        ),
-        Setting::new(
-            "nomad.topics",
-            &Field::new(
-                |c| &mut c.topics,
-                List {
-                    what: "topics of Nomad",
-                    example: "Allocation",
-                    is_valid: |text| !text.is_empty() && !text.contains([':', '*']),
-                },
-            ),
-            "Topics to follow. By default, these are all topics, which requires a management \
-             token if Nomad's access control is enabled.",
-        ),
-        Setting::new(
-            "nomad.compare_every",
-            &Field::new(|c| &mut c.compare_every, TimeSpan(SECOND..=DAY)),
-            "Interval at which all of Nomad's objects are listed and compared with the state, \
-             even if nothing indicates a missed event. Most deletions are found only by this \
-             comparison. \
-             An unreported change that is undone between two comparisons stays unknown.",
-        ),
-        Setting::new(
-            "nomad.tls_ca",
-            &Field::new(|c| &mut c.tls_ca, OrOff(File)),
-            "PEM file with the CA certificates to trust for Nomad agents. `\"off\"` uses the \
-             system's CA certificates.",
-        ),
-        Setting::new(
-            "nomad.tls_cert",
-            &Field::new(|c| &mut c.tls_cert, OrOff(File)),
-            "PEM file with this server's client certificate, if the Nomad agents require one.",
-        ),
-        Setting::new(
-            "nomad.tls_key",
-            &Field::new(|c| &mut c.tls_key, OrOff(File)),
-            "PEM file with the private key of `nomad.tls_cert`.",
-        ),
-        Setting::new(
-            "nomad.tls_server_name",
-            &Field::new(|c| &mut c.tls_server_name, OrOff(Text)),
-            "Name in the certificates of the Nomad agents, such as `server.global.nomad`. \
-             `\"off\"` expects the host of the address.",
-        ),
-        Setting::new(
-            "nomad.task_logs",
-            &Field::new(|c| &mut c.task_logs, OrOff(File)),
-            "Configuration file of `tidings logs run`. If it is set, this agent collects the \
-             logs of the Nomad tasks on its node: see `docs/logs.md`.",
-        ),
-    ],
-};
 
 #[cfg(test)]
 mod tests {
