@@ -16,9 +16,6 @@ pub struct PageQuery {
     pub limit: u32,
     /// From the previous page.
     pub continue_token: Option<String>,
-    /// Fails with [`is_future_version`](crate::Status::is_future_version) if the cluster has not reached this resource
-    /// version. Only for the first page.
-    pub not_older_than: Option<String>,
 }
 
 /// A part of a list. All pages of a list show the cluster at the same moment.
@@ -59,14 +56,8 @@ impl Client {
             limit => limit,
         };
         let token = query.continue_token.as_deref();
-        let version = query.not_older_than.as_deref().filter(|_| token.is_none());
         loop {
-            let path = scope.path(&[
-                ("limit", Some(&limit.to_string())),
-                ("continue", token),
-                ("resourceVersion", version),
-                ("resourceVersionMatch", version.map(|_| "NotOlderThan")),
-            ]);
+            let path = scope.path(&[("limit", Some(&limit.to_string())), ("continue", token)]);
             match self.get(&path).await {
                 Err(Error::TooLarge { .. }) if limit > 1 => limit = limit.div_ceil(8),
                 body => return parse_page(&body?),

@@ -65,12 +65,6 @@ impl Status {
         self.code == 404
     }
 
-    /// Whether the cluster has not reached the requested resource version. All versions have this text in the message;
-    /// only later ones also have a cause in the details.
-    pub fn is_future_version(&self) -> bool {
-        self.code == 504 && self.message.contains("Too large resource version")
-    }
-
     /// How long the apiserver wants the client to wait.
     pub fn retry_after(&self) -> Option<Duration> {
         let seconds = self.details.retry_after_seconds;

@@ -83,7 +83,10 @@ async fn truncated_or_foreign_response_is_never_a_list() {
 async fn errors_are_statuses_with_or_without_json() {
     let body = r#"{"message":"Timeout: Too large resource version: 9, current: 2","details":{"retryAfterSeconds":1}}"#;
     let error = list_error(response(504, "", body)).await;
-    assert!(error.status().unwrap().is_future_version());
+    assert_eq!(
+        error.status().unwrap().retry_after(),
+        Some(Duration::from_secs(1))
+    );
     let error = list_error(response(429, "retry-after: 8\r\n", "Too many\nrequests\n")).await;
     let status = error.status().unwrap();
     assert_eq!(status.message, "Too many requests");

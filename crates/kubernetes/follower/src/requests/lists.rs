@@ -82,7 +82,6 @@ fn query(continue_token: Option<String>) -> PageQuery {
     PageQuery {
         limit: PAGE_OBJECTS_MAX,
         continue_token,
-        ..PageQuery::default()
     }
 }
 
