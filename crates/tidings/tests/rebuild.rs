@@ -9,7 +9,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use real_agent::cluster::{Cluster, history};
-use real_agent::{Agent, describe, event_lines, eventually, output, tidings};
+use real_agent::{Agent, describe, event_lines, eventually, keeps_owner, output, tidings};
 use serde_json::Value;
 
 /// Small segments, and the smallest log that triggers a snapshot.
@@ -114,12 +114,9 @@ impl DamagedServer {
         healthy.ok(&["publish", "Deploy", "Done", "--key", "meanwhile"]);
         let verified = output(tidings().args(["verify", "--data-dir"]).arg(&self.data_dir));
         assert_eq!(verified.status.code(), Some(1), "{}", describe(&verified));
-        let rebuilt = output(
-            tidings()
-                .args(["rebuild", "--data-dir"])
-                .arg(&self.data_dir),
-        );
-        assert!(rebuilt.status.success(), "{}", describe(&rebuilt));
+        let mut rebuild = tidings();
+        rebuild.args(["rebuild", "--data-dir"]).arg(&self.data_dir);
+        let rebuilt = keeps_owner(&self.data_dir, || output(&mut rebuild));
         let printed = describe(&rebuilt);
         assert!(
             printed.contains(&format!("will replace server {}", self.id)),

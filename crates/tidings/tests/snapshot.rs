@@ -13,7 +13,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use real_agent::cluster::{Cluster, history, server_flags};
-use real_agent::{Agent, describe, event_lines, eventually, output, tidings};
+use real_agent::{Agent, describe, event_lines, eventually, keeps_owner, output, tidings};
 use serde_json::Value;
 
 /// Small segments, so that little data fills several.
@@ -287,8 +287,7 @@ fn new_cluster_starts_from_a_snapshot_file() {
     let new = dir.path().join("n1");
     let refused = found(&new, &["--addr", "h:1"]);
     assert_eq!(refused.status.code(), Some(2), "{}", describe(&refused));
-    let done = found(&new, &["--node", "n1"]);
-    assert!(done.status.success(), "{}", describe(&done));
+    let done = keeps_owner(&new, || found(&new, &["--node", "n1"]));
     let printed = describe(&done);
     assert!(
         printed.contains("next: start the agent with this data directory"),

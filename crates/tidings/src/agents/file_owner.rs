@@ -5,8 +5,17 @@ use std::io;
 use std::os::unix::fs::{MetadataExt as _, lchown};
 use std::path::Path;
 
+use anyhow::Context as _;
+
 /// Gives files that root has created to the owner of the data directory, whose agent could not read them.
-pub fn return_files_to_owner(data_dir: &Path) -> io::Result<()> {
+pub fn return_files_to_owner(data_dir: &Path) -> anyhow::Result<()> {
+    change_owner(data_dir).with_context(|| {
+        let path = data_dir.display();
+        format!("cannot give the new files to the owner of {path}; do that with chown")
+    })
+}
+
+fn change_owner(data_dir: &Path) -> io::Result<()> {
     let owner = fs::metadata(data_dir)?;
     if owner.uid() == 0 || !rustix::process::geteuid().is_root() {
         return Ok(());

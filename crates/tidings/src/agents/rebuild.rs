@@ -7,6 +7,7 @@ use clap::Args;
 use serde_json::json;
 use tidings_raft::SetAside;
 
+use crate::agents::file_owner::return_files_to_owner;
 use crate::terminal::output::OutputArgs;
 
 /// The arguments of `tidings rebuild`.
@@ -22,6 +23,7 @@ pub struct RebuildArgs {
 pub fn run(args: &RebuildArgs) -> anyhow::Result<()> {
     let aside = tidings_raft::set_aside(&args.data_dir)
         .with_context(|| format!("cannot rebuild {}", args.data_dir.display()))?;
+    return_files_to_owner(&args.data_dir)?;
     let response = json!({
         "Folder": aside.folder,
         "Moved": aside.moved,

@@ -6,6 +6,7 @@ pub mod cluster;
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Write};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::mpsc;
@@ -398,4 +399,27 @@ pub fn event_lines(keys: impl Iterator<Item = u64>) -> String {
         format!("{{\"Topic\":\"Count\",\"Type\":\"Counted\",\"Key\":\"{key}\",\"Payload\":{{\"n\":{key}}}}}\n")
     })
     .collect()
+}
+
+/// Runs a command that changes a data directory, and checks that the directory's owner owns all files afterwards.
+/// If the test runs as root, that is another user, as under systemd.
+pub fn keeps_owner(data_dir: &Path, command: impl FnOnce() -> Output) -> Output {
+    std::fs::create_dir_all(data_dir).unwrap();
+    if rustix::process::geteuid().is_root() {
+        std::os::unix::fs::chown(data_dir, Some(65_534), None).unwrap();
+    }
+    let done = command();
+    assert!(done.status.success(), "{}", describe(&done));
+    let owner = data_dir.metadata().unwrap().uid().to_string();
+    let foreign = output(
+        Command::new("find")
+            .arg(data_dir)
+            .args(["!", "-uid", &owner]),
+    );
+    assert!(
+        foreign.status.success() && foreign.stdout.is_empty(),
+        "{}",
+        describe(&foreign)
+    );
+    done
 }

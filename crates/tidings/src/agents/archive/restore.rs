@@ -68,7 +68,7 @@ pub async fn run(args: RestoreArgs) -> anyhow::Result<()> {
         let timeline = plan.create_cluster(data_dir, &node).await;
         let timeline = timeline.with_context(failed)?;
         installation.record(data_dir).with_context(failed)?;
-        return_files_to_owner(data_dir).with_context(failed)?;
+        return_files_to_owner(data_dir)?;
         response["Timeline"] = json!(timeline.to_string());
         let _ = writeln!(
             text,

@@ -45,10 +45,7 @@ pub async fn run(args: &RecoverArgs) -> anyhow::Result<()> {
     let recovery = Recovery::open(&args.data_dir).await.with_context(failed)?;
     let recovered = recover(recovery, args).await.with_context(failed);
     let returned = return_files_to_owner(&args.data_dir);
-    recovered?;
-    returned.with_context(|| {
-        format!("cannot give the new files to the owner of {path}; do that with chown")
-    })
+    recovered.and(returned)
 }
 
 async fn recover(recovery: Recovery, args: &RecoverArgs) -> anyhow::Result<()> {

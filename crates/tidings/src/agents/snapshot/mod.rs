@@ -15,6 +15,7 @@ use tidings_raft::{LogCompression, SnapshotInfo, create_cluster_inspecting_state
 
 use self::file::{SnapshotFile, SnapshotWriter, VerifiedSnapshot};
 use crate::agents::archived_frames::ArchivedFrames;
+use crate::agents::file_owner::return_files_to_owner;
 use crate::options::connection::Connection;
 use crate::options::snapshot_key::read_snapshot_key;
 use crate::process::interrupt::Interrupt;
@@ -255,6 +256,7 @@ async fn create_cluster(args: RestoreArgs, data_dir: &Path) -> anyhow::Result<()
     let (info, archived) = file.read_with(create).await.with_context(failed)?;
     let recorded = installation.record(data_dir);
     recorded.with_context(|| format!("cannot write to {target}"))?;
+    return_files_to_owner(data_dir)?;
     if let Some(archived) = archived.and_then(|it| it.before(info.oldest)) {
         match archived.last.next() == info.oldest {
             true => eprintln!(
