@@ -64,6 +64,20 @@ impl Node {
 }
 
 #[tokio::test]
+async fn check_without_vector_warns_and_writes_the_configuration() {
+    let node = Node::new().await;
+    let mut command = node.command(&["generate", "--check"]);
+    let output = timeout(TIMEOUT, command.env("PATH", node.folder.path()).output());
+    let output = output.await.unwrap().unwrap();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        output.status.success() && stderr.contains("`vector` is not in PATH"),
+        "{stderr}"
+    );
+    assert!(node.folder.path().join("out/nomad.toml").exists());
+}
+
+#[tokio::test]
 async fn vector_configuration_is_shown_diffed_and_written() {
     let node = Node::new().await;
     let shown = node.run(&["generate", "--dry-run"]).await;

@@ -40,7 +40,7 @@ pub struct CollectArgs {
     #[arg(long, value_name = "DIR")]
     vector_data_dir: Option<PathBuf>,
     /// Run `vector validate` before a change, and keep the old files if it fails, so that Vector reads no
-    /// new tasks; has no effect unless vector is in PATH
+    /// new tasks; only warns if vector is not in PATH
     #[arg(long)]
     check: bool,
     /// Listen address for /health and /metrics, such as 127.0.0.1:7486

@@ -224,6 +224,11 @@ async fn generate(args: &GenerateArgs) -> anyhow::Result<()> {
         eprintln!("warning: {}", printable(problem));
     }
     if !args.dry_run {
+        // The collector logs a warning if it cannot check the files, or cannot reload Vector.
+        Logging::install(&LogConfig {
+            level: tidings_agent::LogLevel::Warn,
+            ..LogConfig::default()
+        })?;
         collector.apply(&plan).await?;
     }
     let files = plan.files.iter();

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 use tidings_child_environment::remove_agent_variables;
+use tidings_rare_warning::warn_rarely;
 use tidings_vector_config::Files;
 use tokio::process::Command;
 use tokio::time::timeout;
@@ -19,7 +20,7 @@ const VALIDATE_TIMEOUT: Duration = Duration::from_secs(30);
 const OUTPUT_CHARS_MAX: usize = 2000;
 
 /// Validates files with `vector validate`, together with the operator's own ones. Vector creates all components for this,
-/// but sends nothing. Succeeds if Vector is not installed on this machine.
+/// but sends nothing. Only warns if Vector is not installed on this machine.
 pub(crate) async fn validate(files: &Files, config: &Config, out: &OutDir) -> Result<(), Error> {
     let folder = tempfile::tempdir().map_err(Error::file("create", &std::env::temp_dir()))?;
     let generated = out.generated();
@@ -56,7 +57,13 @@ pub(crate) async fn validate(files: &Files, config: &Config, out: &OutDir) -> Re
             "no result within {} s",
             VALIDATE_TIMEOUT.as_secs()
         ))),
-        Ok(Err(error)) if error.kind() == ErrorKind::NotFound => Ok(()),
+        Ok(Err(error)) if error.kind() == ErrorKind::NotFound => {
+            warn_rarely!(
+                (),
+                "cannot check the configuration, because `vector` is not in PATH: install it, or turn `check` off"
+            );
+            Ok(())
+        }
         Ok(Err(error)) => Err(rejected(error.to_string())),
         Ok(Ok(output)) if output.status.success() => Ok(()),
         Ok(Ok(output)) => {
