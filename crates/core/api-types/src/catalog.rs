@@ -74,7 +74,7 @@ pub(crate) fn describe(api: &mut crate::openapi::Api) {
         .fresh()
         .returns::<RegisteredType>();
     of_type(api.put(PATH, "registerType", "Register the meaning of an event type and the schema of its payloads."))
-        .description("Agents validate events from HTTP and from the events socket. A relay learns of a changed schema within 30 seconds. The timeline still stores what the relay accepted before that, followed by an event Catalog/PayloadMisfit that names the problem.")
+        .description("Agents validate events from HTTP and from the events socket. A relay learns of a changed schema within 30 seconds. The timeline still stores what the relay accepted before that, followed by an event Catalog/PayloadMisfit in the same namespace that names the problem.")
         .body::<RegisteredType>()
         .returns::<RegisteredType>()
         .error(400, "The schema is invalid (schema_invalid), the rules are invalid (rules_invalid), or Check is set without a schema (schema_missing); the error's Message says where and why.")

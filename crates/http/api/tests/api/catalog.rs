@@ -114,6 +114,31 @@ async fn numbered_event_with_invalid_payload_is_accepted_and_marked() {
 }
 
 #[tokio::test]
+async fn report_of_an_invalid_payload_stays_in_the_namespace_of_its_event() {
+    let server = Server::start().await;
+    register(&server, &checked()).await;
+    let mut wrong: Value = serde_json::from_str(&event(&json!({ "size": -4711 }))).unwrap();
+    wrong["Namespace"] = json!("shop");
+    let headers = [
+        ("content-type", "application/json"),
+        (
+            "x-tidings-sender",
+            "00000000000000000000000007 1700000000000000 1",
+        ),
+    ];
+    publish(&server, &headers, &wrong.to_string()).await;
+    let mut connection = server
+        .follow("/v1/event/stream?index=1&namespace=*", &[])
+        .await;
+    let report = &connection.frames(2).await[1]["Events"][0];
+    assert!(
+        report["Payload"]["Problem"].to_string().contains("-4711"),
+        "{report}"
+    );
+    assert_eq!(report["Namespace"], "shop");
+}
+
+#[tokio::test]
 async fn invalid_type_registrations_are_rejected() {
     let server = Server::start().await;
     for (registered, code) in [

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use serde_json::json;
 use serde_json::value::to_raw_value;
-use tidings_event::{DEFAULT_NAMESPACE, EventError, Limits, NewEvent};
+use tidings_event::{EventError, Limits, NewEvent};
 use tidings_event_types::{InvalidPayload, PayloadValidators};
 use tidings_timeline::{CommandGroup, SequenceNumber, Stamper};
 
@@ -127,7 +127,8 @@ fn push_invalid_payload_event(
         topic: INVALID_PAYLOAD_EVENT.0.into(),
         r#type: INVALID_PAYLOAD_EVENT.1.into(),
         key: invalid.r#type.as_str().into(),
-        namespace: DEFAULT_NAMESPACE.into(),
+        // The problem quotes the payload, which other teams may not read.
+        namespace: invalid.namespace.as_str().into(),
         filter_keys: None,
         id: Some(id.into()),
         time: None,
