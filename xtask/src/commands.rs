@@ -1,8 +1,16 @@
 //! Runs other programs, and reads their versions.
 
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail};
+
+/// The full path of a program on the `PATH`.
+pub fn in_path(program: &str) -> Result<PathBuf> {
+    output(Command::new("sh").args(["-c", &format!("command -v {program}")]))
+        .map(PathBuf::from)
+        .with_context(|| format!("`{program}` is not on the PATH"))
+}
 
 /// Runs a command that has to succeed.
 pub fn run(command: &mut Command) -> Result<()> {

@@ -5,8 +5,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 
-use crate::commands::{output, run, version};
-use crate::tools::in_path;
+use crate::commands::{in_path, output, run, version};
 use crate::workspace::Workspace;
 
 /// PyPI's packaging of the Go distribution, for machines without a recent Go.

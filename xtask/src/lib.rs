@@ -8,6 +8,7 @@ mod child;
 pub mod commands;
 mod debian;
 pub mod dist;
+mod generated;
 mod go;
 mod instructions;
 mod linters;
@@ -32,6 +33,7 @@ usage: cargo xtask COMMAND
 
   check                     run the linters of all languages; changes nothing
   fix                       apply what the linters can mend
+  generate                  write the files that are derived from routes, settings and rules
   test                      run every test
   interop [FILTER]          run an agent against real clients and servers
   vrl                       compile and run the generated Vector configuration with Vector's own language
@@ -88,6 +90,7 @@ fn dispatch(arguments: &[String]) -> Result<ExitCode> {
         }
         ("check", []) => Ok(linters::check(&workspace)),
         ("fix", []) => Ok(linters::fix(&workspace)),
+        ("generate", []) => generated::write_all(&workspace).map(|()| ExitCode::SUCCESS),
         ("test", []) => Ok(recipes::test(&workspace)),
         ("interop", []) => recipes::interop(&workspace, None),
         ("interop", [filter]) => recipes::interop(&workspace, Some(filter)),

@@ -5,9 +5,8 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-use crate::commands::{output, run, succeeds, version};
+use crate::commands::{in_path, output, run, succeeds, version};
 use crate::debian::apt_install;
-use crate::tools::in_path;
 use crate::workspace::Workspace;
 
 /// PyPI's packaging of Node.js, for machines without a recent one.

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-use crate::commands::{output, run, succeeds, version};
+use crate::commands::{in_path, output, run, succeeds, version};
 use crate::debian::{apt_install, find_packaged, unpack_package};
 use crate::dist::NFPM;
 use crate::go::{build_go_program, find_go, install_go_program};
@@ -241,13 +241,6 @@ pub fn debian_program(program: &str, package: &str) -> Result<PathBuf> {
 pub fn go_program(workspace: &Workspace, wanted: &str, name: &str) -> Result<PathBuf> {
     let go = find_go(workspace, || python_with_clients(workspace))?;
     install_go_program(workspace, &go, wanted, name)
-}
-
-/// The full path of a program on the `PATH`.
-pub fn in_path(program: &str) -> Result<PathBuf> {
-    output(Command::new("sh").args(["-c", &format!("command -v {program}")]))
-        .map(PathBuf::from)
-        .with_context(|| format!("`{program}` is not on the PATH"))
 }
 
 fn is_root() -> bool {

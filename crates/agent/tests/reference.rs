@@ -1,6 +1,6 @@
 //! Compares the sample configuration and the reference page with the table of settings.
 //!
-//! With `TIDINGS_WRITE_REFERENCE=1` in the environment, the tests update the files instead.
+//! `cargo xtask generate` sets `TIDINGS_WRITE_REFERENCE=1`, with which the tests update the files instead.
 
 use std::fs;
 use std::path::Path;
@@ -23,8 +23,7 @@ fn check_file(path: &str, expected: &str, split: impl Fn(&str) -> (String, Strin
     }
     assert!(
         found == expected,
-        "{path} differs from the settings; update it with \
-         TIDINGS_WRITE_REFERENCE=1 cargo test -p tidings-agent --test reference"
+        "{path} differs from the settings; run `cargo xtask generate`"
     );
 }
 

@@ -1,17 +1,11 @@
 //! Lists the built-in rules for sentences, severities, states and relations. `docs/severity.md` describes their language.
 //!
-//! Each source keeps its rules in `summary_rules.json` in its own folder. The files here are symbolic links to those,
+//! Each source keeps its rules in `summary_rules.json` in its own folder. `generated/` has symbolic links to those,
 //! so that `cargo vendor` copies them with this crate.
 //!
 //! This crate is only data and has no dependencies, so `tidings-event` can read it. That has two reasons: the released
 //! method `Event::summary` takes no rules, and no server, relay or client can get rules that lack those of a source.
 
-/// The text of each file. Two files must not have a rule for the same topic and type.
-pub const FILES: &[&str] = &[
-    include_str!("tidings.json"),
-    include_str!("gluster.json"),
-    include_str!("inbox.json"),
-    include_str!("kubernetes.json"),
-    include_str!("nomad.json"),
-    include_str!("serf.json"),
-];
+mod generated;
+
+pub use generated::FILES;

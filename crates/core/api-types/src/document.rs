@@ -47,7 +47,7 @@ fn committed_files_match_the_types() {
         }
         assert!(
             fs::read_to_string(path).unwrap() == derived,
-            "{file} is outdated: run `TIDINGS_WRITE_REFERENCE=1 cargo test -p tidings-api-types`"
+            "{file} is outdated: run `cargo xtask generate`"
         );
     }
 }

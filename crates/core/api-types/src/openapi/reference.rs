@@ -7,7 +7,7 @@ use serde_json::Value;
 const INTRODUCTION: &str = "\
 # HTTP reference
 
-<!-- Generated from the types in tidings-api-types. To update it: TIDINGS_WRITE_REFERENCE=1 cargo test -p tidings-api-types -->
+<!-- Generated from the types in tidings-api-types. To update it: cargo xtask generate -->
 
 This page has the same content as `GET /v1/openapi.json`. [HTTP API](http-api.md) explains the concepts.
 
