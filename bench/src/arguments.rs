@@ -58,6 +58,10 @@ pub struct Options {
     #[arg(long = "peers", value_delimiter = ',', value_parser = systems, value_name = "SYSTEM")]
     systems: Vec<SystemSet>,
 
+    /// Also measure this other build of tidings, to see the effect of a change
+    #[arg(long, value_name = "PROGRAM")]
+    pub baseline: Option<PathBuf>,
+
     /// Seconds of each publish measurement; a long one leaves time to profile the servers [default: 5]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=3_600))]
     pub seconds: Option<u64>,
@@ -129,8 +133,9 @@ struct SystemSet(Vec<System>);
 impl Options {
     /// The systems to measure, each once, in the order of the tables.
     pub fn chosen_systems(&self, deployment: Deployment) -> Result<Vec<System>> {
-        choose(deployment, deployment.systems(), |system| {
-            self.systems.is_empty() || self.systems.iter().any(|set| set.0.contains(system))
+        choose(deployment, deployment.systems(), |system| match system {
+            System::Baseline => self.baseline.is_some(),
+            _ => self.systems.is_empty() || self.systems.iter().any(|set| set.0.contains(system)),
         })
     }
 
@@ -167,6 +172,7 @@ fn systems(name: &str) -> Result<SystemSet, String> {
     let systems = match name {
         "redis" => vec![System::RedisAlways, System::RedisEverysec],
         "all" => all.to_vec(),
+        "baseline" => return Err("name its program with --baseline instead".to_owned()),
         _ => {
             let unknown = |_| format!("unknown system; choose from {}, redis and all", names(all));
             vec![System::from_str(name, false).map_err(unknown)?]
@@ -207,6 +213,18 @@ mod tests {
         );
         assert_eq!(options.run.rounds(), 1);
         assert!(Arguments::try_parse_from(["bench", "--peers", "kafka"]).is_err());
+    }
+
+    #[test]
+    fn baseline_is_measured_only_if_its_program_is_named() {
+        let chosen = |line: &str| {
+            let options = Arguments::parse_from(line.split(' ')).options;
+            options.chosen_systems(Deployment::Single).unwrap()
+        };
+        let both = chosen("bench --peers tidings --baseline old");
+        assert_eq!(both, [System::Tidings, System::Baseline]);
+        assert!(!chosen("bench --peers all").contains(&System::Baseline));
+        assert!(Arguments::try_parse_from(["bench", "--peers", "baseline"]).is_err());
     }
 
     #[test]

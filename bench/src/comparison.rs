@@ -47,6 +47,7 @@ pub fn run(options: &Options, deployment: Deployment, frames: Option<u64>) -> Re
         &systems,
         &Search {
             run: &options.run,
+            baseline: options.baseline.as_deref(),
             install: !options.no_install,
         },
     )?;

@@ -50,6 +50,7 @@ impl Deployment {
             Self::Single => System::value_variants(),
             Self::Cluster { .. } => &[
                 System::Tidings,
+                System::Baseline,
                 System::Nats,
                 System::NatsAlways,
                 System::Etcd,
@@ -88,6 +89,7 @@ impl Deployment {
         match system {
             System::Tidings
             | System::TidingsTls
+            | System::Baseline
             | System::NatsAlways
             | System::RedisAlways
             | System::Etcd => "on disk",
@@ -121,7 +123,9 @@ impl Deployment {
             Workload::Filtered => !system.is_bare() && system != System::NatsAlways,
             // A cluster of two servers loses its majority with its leader.
             Workload::Failover => system != System::NatsAlways && self.servers() > 2,
-            Workload::CatchUp | Workload::Relay => system == System::Tidings,
+            Workload::CatchUp | Workload::Relay => {
+                matches!(system, System::Tidings | System::Baseline)
+            }
         }
     }
 }

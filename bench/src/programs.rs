@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use xtask::commands::version as parse_version;
-use xtask::tools::{debian_program, go_program, in_path};
+use xtask::commands::{in_path, version as parse_version};
+use xtask::tools::{debian_program, go_program};
 use xtask::workspace::Workspace;
 
 use crate::run_options::RunOptions;
@@ -27,6 +27,8 @@ pub struct Programs {
 pub struct Search<'a> {
     /// The options that select the tidings program.
     pub run: &'a RunOptions,
+    /// The program of [`System::Baseline`].
+    pub baseline: Option<&'a Path>,
     /// Whether to install missing programs.
     pub install: bool,
 }
@@ -49,6 +51,10 @@ impl Programs {
             }
             let path = match name {
                 "tidings" => search.run.tidings()?,
+                "baseline" => {
+                    let program = search.baseline.filter(|it| it.is_file());
+                    std::path::absolute(program.context("--baseline must name a program's file")?)?
+                }
                 "nats-server" => find(name, search, || {
                     go_program(&Workspace::find()?, NATS, "nats-server/nats-server")
                 })?,

@@ -14,6 +14,8 @@ pub enum System {
     Tidings,
     /// The same over HTTPS.
     TidingsTls,
+    /// Another build of tidings, which `--baseline` names.
+    Baseline,
     /// Redis Streams that flush before they acknowledge.
     RedisAlways,
     /// Redis Streams that flush once a second.
@@ -35,6 +37,7 @@ impl System {
     pub fn program(self) -> &'static str {
         match self {
             Self::Tidings | Self::TidingsTls => "tidings",
+            Self::Baseline => "baseline",
             Self::Nats | Self::NatsAlways => "nats-server",
             Self::RedisAlways | Self::RedisEverysec => "redis-server",
             Self::Etcd => "etcd",

@@ -45,6 +45,11 @@ impl RunningSystem {
         line_bytes: usize,
     ) -> Result<Self> {
         let program = programs.path(system);
+        // The baseline differs only in its program.
+        let system = match system {
+            System::Baseline => System::Tidings,
+            other => other,
+        };
         let mut running = Self {
             system,
             program: program.to_owned(),
@@ -59,7 +64,7 @@ impl RunningSystem {
             return Ok(running);
         }
         let (server, address) = match system {
-            System::Tidings => agent::start(program, folder)?,
+            System::Tidings | System::Baseline => agent::start(program, folder)?,
             System::TidingsTls => {
                 let (server, address, authority) = agent::start_with_tls(program, folder)?;
                 running.tls = Some(tls::client_config(&authority)?);
@@ -181,9 +186,11 @@ impl RunningSystem {
                 Box::new(redis::RedisPublisher::new(layout))
             }
             System::Etcd => Box::new(etcd::EtcdPublisher::new(self.address(), layout)),
-            System::Tidings | System::TidingsTls | System::Bare | System::BareFrame => {
-                Box::new(tidings::TidingsPublisher::new(self.address()))
-            }
+            System::Tidings
+            | System::TidingsTls
+            | System::Baseline
+            | System::Bare
+            | System::BareFrame => Box::new(tidings::TidingsPublisher::new(self.address())),
         }
     }
 
@@ -202,7 +209,11 @@ impl RunningSystem {
                     Box::new(etcd::EtcdWatcher::new(self.address(), revision, key))
                 }
             },
-            System::Tidings | System::TidingsTls | System::Bare | System::BareFrame => {
+            System::Tidings
+            | System::TidingsTls
+            | System::Baseline
+            | System::Bare
+            | System::BareFrame => {
                 Box::new(tidings::TidingsSubscriber::new(self.address(), start, key))
             }
         }
