@@ -18,7 +18,7 @@ from websocket import create_connection  # pip install websocket-client
 SERVER = os.environ.get("SERVER", "127.0.0.1:7480")
 
 
-def authorization(method, path, query="", body=""):
+def authorization(method: str, path: str, query: str = "", body: str = "") -> str:
     """Return the Authorization header for exactly this request."""
     parts = [method, path, "&".join(sorted(query.split("&"))), body]
     qsh = hashlib.sha256("\n".join(part for part in parts if part).encode()).hexdigest()

@@ -365,7 +365,7 @@ groups:
         expr: tidings_inbox_spool_refused_total > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} deliveries to {{ $labels.instance }} cannot be stored, because their inbox was removed or is full. Check inboxes/spool/refused.ndjson in its data directory, move the file away, and restart the agent."
+          summary: "{{ $value }} deliveries to {{ $labels.instance }} cannot be stored, because their inbox was removed or is full, or the relay may not deliver to it. Check inboxes/spool/refused.ndjson in its data directory, move the file away, and restart the agent."
 
   - name: tidings-counters
     rules:

@@ -60,7 +60,7 @@ pub(crate) fn append(inboxes: &Inboxes, text: &mut Exposition) {
     );
     text.counter(
         "tidings_inbox_spool_refused_total",
-        "Deliveries in the spool that cannot be stored, because their inbox was removed or is full.",
+        "Deliveries in the spool that cannot be stored, because their inbox was removed or is full, or the relay may not deliver to it.",
         outbox.counts().rejected.load(Ordering::Relaxed),
     );
 }
