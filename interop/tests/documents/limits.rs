@@ -124,12 +124,11 @@ logs nomad/logs FAILURE_MS_MAX has failed for {};
 logs nomad/logs HELD_AFTER_DELETION until {} after their deletion
 logs nomad/logs HELD_FILES_MAX at most {} files open
 logs nomad/logs LIST_AGE_MS_MAX or for {} while no event stream
-logs-reference nomad/logs LINES_MAX each stream, at most {} |
+logs-reference nomad/logs LINES_MAX each stream, at most {}.
 logs-reference nomad/logs EVENTS_PER_MINUTE_MAX this node, at most {}.
 nomad core/source ORDER_WAIT_MAX wait up to {} for the comparison
-logs-reference nomad/logs DELETED_BYTES_DEFAULT `max_deleted_bytes` | {} |
 kubernetes kubernetes/client PLUGIN_TIMEOUT for at most {},
-logs-reference nomad/logs LOKI_LINE_BYTES_MAX default: {} for Loki
+logs-reference nomad/logs LOKI_LINE_BYTES_MAX default {} for Loki
 nomad nomad NAMESPACE_STREAMS_MAX at most {} are streamed
 nomad nomad UNCHUNKED_IDLE_TIMEOUT otherwise after {}.
 nomad nomad/client LINE_BYTES_MAX A frame of Nomad over {} causes

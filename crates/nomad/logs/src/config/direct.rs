@@ -11,69 +11,76 @@ use tracing::warn;
 use super::time_span::TimeSpan;
 use crate::Error;
 
-/// The table `[logs.direct]`.
+/// With `[logs.direct]`, the collector ships lines [without Vector](logs.md#without-vector). It reloads files with
+/// secrets, headers and certificates when they change.
 #[derive(Clone, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct DirectConfig {
-    /// Type of the target.
+    /// The target: `loki`, `elasticsearch` (any `_bulk` API), [`clickhouse`](logs.md#clickhouse),
+    /// [`otlp`](logs.md#opentelemetry), `file` or `stdout`.
+    #[cfg_attr(test, schemars(with = "String"))]
     pub to: Target,
-    /// URL of the server, such as `http://loki:3100`. The API's path is inserted before a `?`.
+    /// Address of the server, such as `http://loki:3100` or `https://name:password@host`. A query string is sent with
+    /// each request.
     #[serde(default)]
     pub url: String,
-    /// File for `to = "file"`.
+    /// With `to = "file"`, lines are appended to this file. If it is moved away, a new one is created.
     #[serde(default)]
     pub path: Option<PathBuf>,
     /// Token for `Authorization: Bearer`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<String>,
-    /// File with this token.
+    /// File with the value of `token`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token_file: Option<PathBuf>,
     /// User name and password for `Authorization: Basic`, as `name:password`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http_auth: Option<String>,
-    /// File with user name and password in this form.
+    /// File with the value of `http_auth`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http_auth_file: Option<PathBuf>,
-    /// Further headers of each request, such as an API key.
+    /// Further headers of each request: a table such as `{ x-team = "shop" }`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, String>,
     /// File with further headers, one `name: value` in each line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub headers_file: Option<PathBuf>,
-    /// PEM file with the CA certificates to trust, or with the target's self-signed certificate. `None`: the system's.
+    /// PEM file with CA certificates, or with the target's self-signed certificate. By default the system's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls_ca: Option<PathBuf>,
     /// PEM file with a client certificate, if the target requires one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls_cert: Option<PathBuf>,
-    /// PEM file with the private key of `tls_cert`. `None`: that file contains it.
+    /// PEM file with the private key, unless `tls_cert` contains it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls_key: Option<PathBuf>,
-    /// Tenant of Loki, sent as `X-Scope-OrgID`.
+    /// For Loki and OTLP: sent as `X-Scope-OrgID`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
     /// Index or data stream of Elasticsearch.
     #[serde(default = "default_index")]
     pub index: String,
-    /// Table of ClickHouse, as `NAME` or `DATABASE.NAME`. `None`: `nomad_logs`.
+    /// Table of ClickHouse, as `NAME` or `DATABASE.NAME`. By default `nomad_logs`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub table: Option<String>,
     /// Fields that become labels in Loki. All others become structured metadata.
     #[serde(default = "default_labels")]
     pub labels: Vec<String>,
-    /// Whether to send structured metadata. Loki accepts it by default since 3.0. If it refuses it, the lines are sent
-    /// without.
+    /// `false` sends only labels to Loki. If Loki refuses metadata, as before version 3.0, the lines are sent without
+    /// it.
     #[serde(default = "default_true")]
     pub structured_metadata: bool,
-    /// Longest line, in bytes. Longer lines are split. `None`: depends on the target.
+    /// Longer lines are split, and all parts except the last are marked `cut`. By default 256 KiB for Loki (its limit)
+    /// and OTLP, otherwise 1 MiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_line_bytes: Option<usize>,
-    /// Largest request, in bytes. Only a single long line may exceed it.
+    /// Largest request; only a single long line may exceed it. If the server rejects it as too large, requests are
+    /// smaller for a while.
     #[serde(default = "default_batch_bytes")]
     pub batch_bytes: usize,
-    /// With `--beside`: how long lines are still sent after Nomad has stopped this task. It must be shorter than the
-    /// task's `kill_timeout`, which is 5 s by default.
+    /// How long lines are still sent after a request to stop. In a task of Nomad, keep it below `kill_timeout`, which
+    /// is 5 s by default.
     #[serde(default = "default_stop_timeout")]
     pub stop_timeout: TimeSpan,
 }

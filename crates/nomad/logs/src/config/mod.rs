@@ -3,6 +3,8 @@
 mod direct;
 mod ignored_settings;
 mod import;
+#[cfg(test)]
+mod reference;
 mod settings;
 mod time_span;
 

@@ -13,105 +13,117 @@ use crate::line_time::LineTime;
 
 const DELETED_BYTES_DEFAULT: u64 = 1 << 30;
 
-/// The table `[logs]` of a configuration file.
+// The doc comments of the settings become docs/logs-reference.md.
+/// The general settings of the collector.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
     /// Nomad's directory for allocations on this node: `<data_dir>/alloc`.
     pub alloc_dir: PathBuf,
-    /// The same directory as Vector sees it, if Vector runs in a container.
+    /// `alloc_dir` as Vector sees it, if Vector runs in a container.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub alloc_dir_in_vector: Option<PathBuf>,
-    /// Output directory for Vector's configuration. `None`: Vector is not used.
+    /// Directory for Vector's configuration. Without it, Vector is not used.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub out: Option<PathBuf>,
-    /// Directory for the collector's own state.
+    /// Directory for the collector's own state, which collectors cannot share.
     pub data_dir: PathBuf,
-    /// Structure of Vector's configuration.
+    /// [Structure](logs.md#layouts) of Vector's configuration: `per-task`, `table` or `table-memory`.
+    #[cfg_attr(test, schemars(with = "String"))]
     pub layout: Layout,
-    /// File format of Vector's configuration.
+    /// File format of Vector's configuration: `toml` or `yaml`.
+    #[cfg_attr(test, schemars(with = "String"))]
     pub format: ConfigFormat,
     /// Shortest time for which a finished task stays in the configuration.
     pub remove_delay: TimeSpan,
-    /// How long files must be unchanged to count as read, if the reader's position is unknown.
+    /// Without `vector_data_dir`: how long a finished task's files must be unchanged to count as read.
     pub quiet: TimeSpan,
-    /// Interval at which all allocations are listed.
+    /// How often all allocations are listed, in addition to Nomad's events. Without events, each change causes a list,
+    /// which costs Nomad more.
     pub refresh: TimeSpan,
-    /// Shortest time between two changes of the configuration. With `--watch-config`, Vector waits until nothing has
-    /// changed for a second. With a shorter interval, it would not notice any change while tasks start all the time.
+    /// Shortest time between two changes of Vector's configuration. `--watch-config` waits until nothing has changed
+    /// for a second, so a shorter time needs `vector_pid_file`.
     pub write_interval: TimeSpan,
     /// Vector's `data_dir`, which contains its checkpoints.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub vector_data_dir: Option<PathBuf>,
     /// Runs `vector validate` before each change, if Vector is installed on this machine.
     pub check: bool,
-    /// The operator's files of Vector's configuration, which `vector validate` needs as well.
+    /// List of your own Vector files, which `check` needs as well.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub vector_config: Vec<PathBuf>,
     /// File with the process ID of Vector, which receives SIGHUP after each change.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub vector_pid_file: Option<PathBuf>,
-    /// Directory with templates for additional files.
+    /// Directory with [templates](logs.md#templates) for additional files.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub templates: Option<PathBuf>,
-    /// Listen address for `/health` and `/metrics`. `None`: disabled.
+    /// Listen address for `/health` and `/metrics`. Without it, no port is opened.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub listen: Option<String>,
     /// Allows a listen address that other machines can reach.
     pub listen_insecure: bool,
-    /// Addresses of the Nomad agent on this node. `None`: as for the `nomad` command.
+    /// Addresses of Nomad, separated by commas. By default `NOMAD_ADDR`, or Nomad's API socket in a task with a token.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nomad_addr: Option<String>,
-    /// File with the token for Nomad.
+    /// File with the token for Nomad, in place of `NOMAD_TOKEN`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nomad_token_file: Option<PathBuf>,
-    /// Address of a tidings agent that follows Nomad, as the source of events instead of Nomad.
+    /// Address of a tidings agent that [follows Nomad](nomad.md), so that all nodes share one stream from Nomad. The
+    /// collector sends it the token for Nomad.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub events_from: Option<String>,
-    /// Patterns for namespaces: `name`, `name*` or `!name`.
+    /// Patterns for namespaces: `team-*` includes, `!team-a` excludes. Without any, all are collected.
     pub namespaces: Vec<String>,
-    /// Patterns for job IDs.
+    /// Patterns for job IDs, as in `namespaces`.
     pub jobs: Vec<String>,
-    /// Patterns for task drivers.
+    /// Patterns for task drivers, as in `namespaces`.
     pub drivers: Vec<String>,
     /// Collects only tasks with `logs_enabled = "true"` in their `meta`.
     pub opt_in: bool,
-    /// Fields of each line in addition to the six that are always added.
+    /// Optional fields of each line: `stream`, `job_type`, `job_version`, `parent_job`, `parent_job_name` (the same),
+    /// `datacenter`, `node_id`, `alloc_name`, `alloc_index`, `driver`, `tags` (of the task's services).
+    #[cfg_attr(test, schemars(with = "Vec<String>"))]
     pub fields: Vec<OptionalField>,
-    /// Keys of `meta` that are added to each line.
+    /// Keys of the job's `meta` to add, as `.nomad.meta.KEY`. Variables such as `${NOMAD_ALLOC_INDEX}` are replaced.
     pub meta: Vec<String>,
     /// Longest line that Vector reads, in bytes. It drops longer ones.
     pub max_line_bytes: usize,
-    /// Without Vector: the format of the time in the lines of tasks without `logs_time_format`. `None`: lines have the
-    /// time at which they were written.
+    /// Without Vector: the format of [the time in a line](logs.md#times-of-lines), for tasks without
+    /// `logs_time_format`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time_format: Option<String>,
-    /// A regular expression that finds this time in a line.
+    /// A regular expression that finds the time for `time_format` in a line.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time_pattern: Option<String>,
-    /// Without Vector: the largest total size of deleted files that stay open until the target has accepted them, in bytes.
-    /// Their space on the disk is not free until then.
+    /// Without Vector: total size of deleted files that stay open until the target has accepted them. They still use
+    /// disk space.
     pub max_deleted_bytes: u64,
-    /// Where events about lost lines and last lines are published: addresses of tidings agents, or the path of an events
-    /// socket. `None`: in the agent that runs the collector, or else at `events_from`.
+    /// Where events about [lost lines](logs.md#lost-lines) and last lines go: addresses of tidings agents, separated by
+    /// commas, or the absolute path of an [events socket](events-socket.md). By default the agent that runs the
+    /// collector, or else `events_from`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gaps_to: Option<String>,
-    /// File with the token for these addresses.
+    /// File with the token for `gaps_to`, in place of `TIDINGS_TOKEN`. Variables such as `TIDINGS_CACERT` apply too.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gaps_token_file: Option<PathBuf>,
-    /// Lowest level that `tidings logs run` logs.
+    /// Lowest level that `tidings logs run` logs: `error`, `warn`, `info`, `debug` or `trace`.
+    #[cfg_attr(test, schemars(with = "String"))]
     pub log_level: LogLevel,
-    /// The allocation in which the collector runs. Its logs are excluded.
+    /// The collector's own allocation, whose logs are excluded. By default `NOMAD_ALLOC_ID`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub own_alloc: Option<String>,
-    /// ID of the node. `None`: that of the Nomad agent.
+    /// The node whose tasks are collected, if `nomad_addr` is not an agent of this node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node_id: Option<String>,
     /// Ships the logs without Vector.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(skip))]
     pub direct: Option<DirectConfig>,
     /// Publishes the last lines of tasks that fail.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(skip))]
     pub last_lines: Option<LastLinesConfig>,
 }
 

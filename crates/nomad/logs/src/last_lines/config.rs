@@ -6,15 +6,17 @@ const LINES_MAX: usize = 1_000;
 const STREAM_BYTES_MAX: usize = 32 << 10;
 const EVENTS_PER_MINUTE_MAX: usize = 6_000;
 
-/// The table `[logs.last_lines]`. With it, the collector publishes the last lines of each task that fails.
+/// With `[logs.last_lines]`, even if it is empty, the collector publishes
+/// [the last lines of tasks that fail](logs.md#the-last-lines-of-a-failed-task).
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct LastLinesConfig {
-    /// Most lines of each stream.
+    /// Lines of each stream, at most 1,000.
     pub lines: usize,
-    /// Most bytes of each stream.
+    /// Size of each stream's lines, at most 32 KiB. A longer last line loses its beginning.
     pub bytes: usize,
-    /// Most events of this node in a minute.
+    /// Events of this node, at most 6,000. As many can be published at once.
     pub events_per_minute: usize,
 }
 
