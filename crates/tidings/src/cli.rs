@@ -322,7 +322,9 @@ Examples:
 
 For an event, this shows the changes of its job, node and namespace with their fields, the last
 lines of its task, and links. For an object, it shows its versions, and the states of what
-belongs to it.")]
+belongs to it.
+
+The JSON is the response of the HTTP API; for an event, two responses in one object.")]
     Explain(ExplainArgs),
     /// Show what changed in an object
     #[command(after_help = "\
@@ -351,7 +353,9 @@ Examples:
 Examples:
   tidings status
   tidings status --output json | jq .
-  tidings status --ready && echo ready")]
+  tidings status --ready && echo ready
+
+The JSON is the response of /v1/status. With --ready, it has Ready, and the reason in NotReady.")]
     Status(StatusArgs),
     /// List and manage the servers that store the timeline
     #[command(aliases = ["servers"])]
@@ -390,7 +394,9 @@ Examples:
   tidings webhook add http://127.0.0.1:9000/ --name try
   tidings listen 127.0.0.1:9000 --status 503
 
-Servers send to loopback only if delivery.allow permits it, as it does with `tidings agent --dev`.")]
+Servers send to loopback only if delivery.allow permits it, as it does with `tidings agent --dev`.
+
+The JSON is one object for each request, with Method, Path, Headers and Body.")]
     Listen(ListenArgs),
     /// Receive the webhooks of Alertmanager, GitHub and other systems as events
     #[command(aliases = ["inboxes"])]
@@ -528,7 +534,14 @@ Examples:
   tidings verify --head --seal > head.json
   tidings verify --against head.json
 
-This changes no event. Stop the agent before you check its data directory.")]
+This changes no event. Stop the agent before you check its data directory.
+
+The JSON has:
+  --data-dir  Ok, Segments, Frames, Bytes, and Faults with File, Offset, Fault and Help; Archive with
+              its Url, First and Last frame, and Checked as for `tidings archive verify`
+  --cluster   Same, From, To, FirstDifference, Servers, NotCompared and ArchiveFault
+  --head      the head
+  --against   Result, Same and Changed")]
     Verify(VerifyArgs),
     /// Reset a damaged server, which then copies its data from the others
     #[command(after_help = "\
@@ -538,7 +551,9 @@ Examples:
   systemctl start tidings
 
 The old files are moved to a folder damaged-… in the data directory. The server returns with a new
-id and replaces the old one. This only works in a cluster: restore a single server from a snapshot.")]
+id and replaces the old one. This only works in a cluster: restore a single server from a snapshot.
+
+The JSON has the Folder with the old files, Moved, and the old id of the Server.")]
     Rebuild(RebuildArgs),
     #[command(flatten)]
     Pool(PoolVerb),
@@ -571,7 +586,12 @@ Examples:
   tidings man --out /usr/share/man/man1")]
     Man(ManArgs),
     /// Print the version
-    #[command(after_help = "Examples:\n  tidings version\n  tidings version --output json")]
+    #[command(after_help = "\
+Examples:
+  tidings version
+  tidings version --output json
+
+The JSON has the Version.")]
     Version(OutputArgs),
 }
 
@@ -582,7 +602,9 @@ pub enum ConfigVerb {
     #[command(after_help = "\
 Examples:
   tidings config check --config /etc/tidings
-  tidings config check --config tidings.toml --http 127.0.0.1:7480")]
+  tidings config check --config tidings.toml --http 127.0.0.1:7480
+
+The JSON has Settings, with the Value and the Source of each by its name, such as http.address.")]
     Check(ConfigCheckArgs),
 }
 
@@ -680,18 +702,14 @@ mod tests {
 
     #[test]
     fn json_of_every_verb_is_documented() {
-        let pages = [
-            include_str!("../../../docs/command-line.md"),
-            include_str!("../../../docs/serf.md"),
-            include_str!("../../../docs/logs.md"),
-        ];
-        for_each_verb(&mut |_, path| {
+        let page = include_str!("../../../docs/command-line.md");
+        let (_, section) = page.split_once("## Output for programs").unwrap();
+        let is_named = |name: &str| section.contains(&format!("`{name}`"));
+        for_each_verb(&mut |verb, path| {
             let group = path.split(' ').next().unwrap_or_default();
-            let is_named = |name: &str| {
-                let mut ends = ["`", " "].iter().map(|end| format!("`{name}{end}"));
-                ends.any(|name| pages.iter().any(|page| page.contains(&name)))
-            };
-            assert!(is_named(path) || is_named(group), "{path}");
+            let help = verb.get_after_help().map(ToString::to_string);
+            let is_in_help = help.is_some_and(|help| help.contains("The JSON "));
+            assert!(is_in_help || is_named(path) || is_named(group), "{path}");
         });
     }
 

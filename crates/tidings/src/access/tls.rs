@@ -38,7 +38,9 @@ Examples:
   tidings tls init --dir ./tls --server s1=10.0.0.1,s1.example --agent n1 --agent n2
 
 Servers use the certificates for each other and for the HTTP API. The certificate of an agent also
-identifies it to servers, but cannot be used to join them as a server.")]
+identifies it to servers, but cannot be used to join them as a server.
+
+The JSON has Authority, and Nodes with Name, Role and Folder.")]
     Init(CreateArgs),
     /// Create certificates for further nodes, with the authority of `tidings tls init`
     #[command(
@@ -48,13 +50,19 @@ Examples:
   tidings tls add --server s4=10.0.0.4
   tidings tls add --dir ./tls --agent n3
 
-To renew a certificate, move the folder of its node away first."
+To renew a certificate, move the folder of its node away first.
+
+The JSON has Authority, and Nodes with Name, Role and Folder."
     )]
     Add(CreateArgs),
     /// Show the names, the role and the expiry of certificates
     #[command(
         visible_alias = "get",
-        after_help = "Examples:\n  tidings tls show /etc/tidings/tls/s1/cert.pem"
+        after_help = "\
+Examples:
+  tidings tls show /etc/tidings/tls/s1/cert.pem
+
+The JSON has File, Names, Role and DaysLeft for each certificate."
     )]
     Show(ShowArgs),
 }

@@ -20,7 +20,9 @@ pub enum ArchiveVerb {
         after_help = "\
 Examples:
   tidings archive list --config /etc/tidings
-  tidings archive list --url s3://tidings/production --snapshots"
+  tidings archive list --url s3://tidings/production --snapshots
+
+The JSON has Url, and Timelines as for `tidings archive get`."
     )]
     List(list::ListArgs),
     /// Show one timeline in the archive, with its snapshots
@@ -29,7 +31,9 @@ Examples:
         after_help = "\
 Examples:
   tidings archive get --config /etc/tidings
-  tidings archive get --config /etc/tidings --timeline 01MAT4B30J83YGZ7DWPZW2089H"
+  tidings archive get --config /etc/tidings --timeline 01MAT4B30J83YGZ7DWPZW2089H
+
+The JSON has Timeline, First, Last, LastTime, Segments, Bytes, Snapshots, Inherited and Successors."
     )]
     Get(list::GetArgs),
     /// Check that the archive has all that a restore needs, and name missing and damaged objects
@@ -38,7 +42,10 @@ Examples:
   tidings archive verify --config /etc/tidings --quick
   tidings archive verify --url /mnt/archive --key-file snapshot-key
 
-Without --quick, this downloads the whole archive. The cluster can run meanwhile.")]
+Without --quick, this downloads the whole archive. The cluster can run meanwhile.
+
+The JSON has Ok, Timeline, Frames, Segments, Bytes, Snapshots, and Faults and Notes with Object,
+Frames and Fault.")]
     Verify(verify::VerifyArgs),
     /// Create a new cluster from the archive, after all servers were lost
     #[command(after_help = "\
@@ -52,7 +59,10 @@ timeline gets a new id.
 
 If the oldest segments are gone with their manifests, they count as expired only if the archive has a
 retention in the configuration, and other segments are left. Otherwise the restore needs
---allow-missing, and the history begins after them.")]
+--allow-missing, and the history begins after them.
+
+The JSON has the RestoredTimeline, the new Timeline unless nothing was created, Frames, Newest,
+Entries, Snapshot, Secrets, ReadBytes, and the losses in Faults, Unapplied and Expired.")]
     Restore(restore::RestoreArgs),
 }
 

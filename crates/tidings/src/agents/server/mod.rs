@@ -48,7 +48,10 @@ Examples:
 
 The server becomes a cluster of one, with everything that it has stored. Events that only the
 other servers had are lost, so the timeline gets a new id. Further servers join with empty data
-directories. If a majority can be started again, do that instead: it loses nothing.")]
+directories. If a majority can be started again, do that instead: it loses nothing.
+
+The JSON has Server, its last Term and LogIndex, the Removed servers, and without --dry-run the new
+Timeline with its Newest frame.")]
     Recover(recover::RecoverArgs),
     /// Make another server the leader
     #[command(

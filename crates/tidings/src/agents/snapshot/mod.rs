@@ -46,13 +46,18 @@ The file contains the secrets of webhooks and applications. Encrypt it with --ke
 out with --without-secrets.
 
 The snapshot is verified during the download. The file appears under its name only when it is complete
-and on disk.")]
+and on disk.
+
+The JSON is that of `tidings snapshot inspect`.")]
     Save(SaveArgs),
     /// Verify a snapshot file and describe its content, without an agent
     #[command(visible_aliases = ["show", "get"], after_help = "\
 Examples:
   tidings snapshot inspect tidings.snap
-  tidings snapshot inspect tidings.snap --output json | jq .Newest")]
+  tidings snapshot inspect tidings.snap --output json | jq .Newest
+
+The JSON has Made, Node, Timeline, Oldest, Newest, Entries, FileBytes and more. Archived describes
+older frames that the file lacks.")]
     Inspect(InspectArgs),
     /// Restore the state from a snapshot file, or create a new cluster from it
     #[command(after_help = "\
@@ -65,7 +70,9 @@ with its own index, the history stays, and an event Timeline/StateRestored marks
 
 With --data-dir, no agent is needed: use this if all servers are lost. The snapshot fills an empty data
 directory for a cluster of one server, which others can join. Everything after the snapshot is lost,
-and the timeline gets a new id.")]
+and the timeline gets a new id.
+
+The JSON has Index, Written and Removed. With --data-dir, it describes the snapshot instead.")]
     Restore(RestoreArgs),
 }
 

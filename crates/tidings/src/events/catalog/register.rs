@@ -16,7 +16,13 @@ pub enum CatalogVerb {
     /// List the event types, or describe one
     #[command(
         visible_aliases = ["ls", "get", "show"],
-        after_help = "Examples:\n  tidings catalog list\n  tidings catalog get VOLUME_CREATE"
+        after_help = "\
+Examples:
+  tidings catalog list
+  tidings catalog get VOLUME_CREATE
+
+The JSON is a list of event types with name, topic and means, and either schema and rules, or
+attributes."
     )]
     List(SearchArgs),
     /// Register an event type with a description, a schema of its payloads, and rules

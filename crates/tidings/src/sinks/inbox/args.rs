@@ -88,7 +88,12 @@ The exit status is 1 if any of them fails again.")]
     /// List the presets, or print one as the start of your own mapping
     #[command(
         visible_alias = "presets",
-        after_help = "Examples:\n  tidings inbox preset\n  tidings inbox preset github > github.toml"
+        after_help = "\
+Examples:
+  tidings inbox preset
+  tidings inbox preset github > github.toml
+
+The JSON has Name, Description and Mapping, or a list Presets."
     )]
     Preset(PresetArgs),
 }
