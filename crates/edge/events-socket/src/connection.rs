@@ -204,7 +204,7 @@ impl LineReader<'_> {
                 Ok(Ok(Next::More)) => {}
                 Ok(ended) => return ended,
                 Err(_) => {
-                    return Err(Response::rejected(
+                    return Err(Response::later(
                         "line_timeout",
                         format!(
                             "the line was incomplete after {} s: send it faster",

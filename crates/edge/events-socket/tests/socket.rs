@@ -261,6 +261,18 @@ async fn incomplete_last_line_is_rejected() {
 }
 
 #[tokio::test]
+async fn large_line_that_arrives_too_slowly_may_be_retried() {
+    let running = Running::start();
+    let mut program = running.connect().await;
+    program.send(&format!("A={}", "x".repeat(100_000))).await;
+    // The paused clock advances to the agent's deadline.
+    tokio::time::pause();
+    let answer = program.answers.next_line().await.unwrap().unwrap();
+    assert!(answer.starts_with("later line_timeout"), "{answer}");
+    assert!(running.sink.frames().is_empty());
+}
+
+#[tokio::test]
 async fn events_are_recorded_although_program_disconnects() {
     let running = Running::start();
     let mut program = running.connect().await;
