@@ -27,8 +27,6 @@ const CLUSTER_TIMEOUT: Duration = Duration::from_secs(60);
 /// Delay between checks of a condition.
 const POLL: Duration = Duration::from_millis(20);
 
-/// Tables of metrics with conditions for alerts: page and heading.
-const ALERT_TABLES: [(&str, &str); 1] = [("docs/delivery.md", "## Monitor deliveries")];
 /// Declare or test the metrics of agents that use TLS, are members of a pool, follow Kubernetes, or have an archive.
 const OPTIONAL_METRICS: [&str; 4] = [
     "crates/agent/src/archive/report.rs",
@@ -205,30 +203,23 @@ fn check_counters_of_event_alerts(cluster: &Cluster) -> Result<()> {
 }
 
 #[test]
-fn every_documented_condition_has_an_alert() -> Result<()> {
+fn every_fault_of_a_webhook_has_an_alert() -> Result<()> {
     let alerts = read("deploy/monitoring/alerts.yml")?;
     let alerts = metric_names(&alerts);
-    for (page, heading) in ALERT_TABLES {
-        let text = read(page)?;
-        let (_, section) = text.split_once(heading).context("the section is missing")?;
-        let section = section.split("\n## ").next().unwrap_or_default();
-        let rows = section
-            .lines()
-            .filter(|line| line.starts_with("| `tidings_"));
-        let mut conditions = 0;
-        for row in rows {
-            let cells: Vec<_> = row.split('|').map(str::trim).collect();
-            if cells[2].is_empty() {
-                continue;
-            }
-            conditions += 1;
-            for metric in metric_names(cells[1]) {
-                // Prometheus stores a histogram under several names, such as …_bucket.
-                let is_used = alerts.iter().any(|used| used.starts_with(metric));
-                assert!(is_used, "{page}: no alert uses {metric}");
-            }
-        }
-        assert!(conditions > 3, "{page}: the table has changed");
+    for fault in [
+        "lag_seconds",
+        "lag_frames",
+        "failing",
+        "disabled",
+        "owner_lacks_access",
+        "breaker_open",
+        "dead_events",
+        "given_up_total",
+        "frames_missed_total",
+    ] {
+        let metric = format!("tidings_webhook_{fault}");
+        let is_used = alerts.iter().any(|used| used.starts_with(&metric));
+        assert!(is_used, "no alert uses {metric}");
     }
     Ok(())
 }
