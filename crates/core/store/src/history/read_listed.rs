@@ -24,9 +24,10 @@ impl HistoryFiles {
         let Some(Index(first)) = frames.first().copied() else {
             return Ok((Bytes::new(), 0));
         };
-        let select = |segment: u64, entries: &[_], bytes| {
+        let select = |segment: u64, entries: &[IndexEntry], bytes| {
             select_lines(segment, frames, bytes_max, |index| {
-                line_of(index, segment, entries, bytes)
+                let entries = entries.get(index.checked_sub(segment)? as usize..)?;
+                line_of(index, entries.iter().copied(), bytes)
             })
         };
         let found = self.with_table(|table| {
@@ -71,12 +72,15 @@ impl HistoryFiles {
         bytes_max: u32,
     ) -> Option<(Bytes, usize)> {
         let file = File::open(self.path(DiskName::HistoryIndex(segment.first))).ok()?;
-        let (mut window, mut entries) = (0..0, Vec::new());
+        let (mut window, mut encoded) = (0..0, Vec::new());
         let choice = select_lines(segment.first, frames, bytes_max, |index| {
             if !window.contains(&index) {
-                (window, entries) = read_window(&file, segment, index)?;
+                (window, encoded) = read_window(&file, segment, index)?;
             }
-            let line = line_of(index, window.start, &entries, segment.bytes)?;
+            // Decoding the whole window would cost more than reading the line.
+            let rest = encoded.get((index - window.start) as usize * ENTRY_BYTES..)?;
+            let entries = rest.chunks_exact(ENTRY_BYTES).map(IndexEntry::decode);
+            let line = line_of(index, entries, segment.bytes)?;
             (line.offset < line.end && u64::from(line.end) <= segment.bytes).then_some(line)
         });
         let lines = &choice.lines;
@@ -88,34 +92,27 @@ impl HistoryFiles {
 }
 
 /// Reads the entries of the frames around `index`, and the next entry, which has the end of the last line.
-fn read_window(
-    file: &File,
-    segment: &SealedSegment,
-    index: u64,
-) -> Option<(Range<u64>, Vec<IndexEntry>)> {
+fn read_window(file: &File, segment: &SealedSegment, index: u64) -> Option<(Range<u64>, Vec<u8>)> {
     let count = segment.count as usize;
     let at = (index.checked_sub(segment.first)).filter(|at| *at < segment.count)? as usize;
     let start = at - at % WINDOW_ENTRIES;
     let mut bytes = vec![0; (count - start).min(WINDOW_ENTRIES + 1) * ENTRY_BYTES];
     file.read_exact_at(&mut bytes, index_bytes(start)).ok()?;
     let first = segment.first + start as u64;
-    let entries = bytes.chunks_exact(ENTRY_BYTES).map(IndexEntry::decode);
-    Some((first..first + WINDOW_ENTRIES as u64, entries.collect()))
+    Some((first..first + WINDOW_ENTRIES as u64, bytes))
 }
 
-/// Locates the line of frame `index`. The first of `entries` is that of frame `first`.
+/// Locates the line of frame `index`. `entries` begins with that frame.
 fn line_of(
     index: u64,
-    first: u64,
-    entries: &[IndexEntry],
+    mut entries: impl Iterator<Item = IndexEntry>,
     segment_bytes: u64,
 ) -> Option<SelectedLine> {
-    let at = index.checked_sub(first)? as usize;
-    let entry = entries.get(at)?;
+    let entry = entries.next()?;
     Some(SelectedLine {
         offset: entry.offset,
         // A segment is smaller than 4 GiB.
-        end: (entries.get(at + 1)).map_or(segment_bytes as u32, |next| next.offset),
+        end: (entries.next()).map_or(segment_bytes as u32, |next| next.offset),
         crc: entry.crc,
         index,
     })
