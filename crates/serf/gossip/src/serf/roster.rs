@@ -139,10 +139,16 @@ impl Roster {
     /// The Lamport time of each member's status, encoded for push/pull messages.
     pub(super) fn encoded_status_times(&self) -> EncodedStatusTimes {
         let encode = || {
+            // Receivers treat these times as join intents. With the time of a leave intent, they would ignore that
+            // intent when it arrives, and report the member as failed.
+            let ltime = |member: &SerfMember| match member.status {
+                MemberStatus::Leaving => LamportTime(member.status_ltime.0.saturating_sub(1)),
+                _ => member.status_ltime,
+            };
             let ltimes = self.members.iter();
             EncodedStatusTimes::new(
                 self.len(),
-                ltimes.map(|(name, member)| (name, member.status_ltime)),
+                ltimes.map(|(name, member)| (name, ltime(member))),
             )
         };
         self.encoded.get_or_init(encode).clone()
@@ -221,6 +227,9 @@ impl Roster {
 
     /// Handles memberlist's report that a node died or left.
     pub fn node_gone(&mut self, name: &Name, now: Time) -> Option<RosterEvent> {
+        if self.leaving.contains_key(name) {
+            self.invalidate_encoded();
+        }
         let member = self.members.get_mut(name)?;
         self.gone.insert(member.name.clone());
         let change = match member.status {
@@ -328,6 +337,9 @@ impl Roster {
     ) -> Vec<RosterEvent> {
         self.pending_intents
             .retain(|_, intent| now.since(intent.since) < INTENT_TIMEOUT);
+        if !self.leaving.is_empty() {
+            self.invalidate_encoded();
+        }
         let members = &mut self.members;
         self.leaving.retain(|name, since| {
             let may_leave = now.since(*since) < LEAVING_TIMEOUT;

@@ -138,6 +138,20 @@ fn leaving_member_is_left_and_vanished_member_failed() {
 }
 
 #[test]
+fn member_is_left_although_a_state_sync_overtakes_its_leave_intent() {
+    let mut pool = Pool::joined(2);
+    pool.command(1, SerfCommand::Leave);
+    // The first datagram with the intent is lost.
+    pool.loss = 100;
+    pool.join(0, 1);
+    pool.loss = 0;
+    assert_eq!(pool.status(0, 1), Some(MemberStatus::Alive));
+    pool.take_outputs(0);
+    pool.run_seconds(10);
+    assert_eq!(pool.take_outputs(0), ["n1 Leave"]);
+}
+
+#[test]
 fn forced_leave_of_live_member_is_refuted() {
     let mut pool = Pool::joined(3);
     pool.command(
