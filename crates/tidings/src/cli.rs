@@ -537,8 +537,8 @@ Examples:
 This changes no event. Stop the agent before you check its data directory.
 
 The JSON has:
-  --data-dir  Ok, Segments, Frames, Bytes, and Faults with File, Offset, Fault and Help; Archive with
-              its Url, First and Last frame, and Checked as for `tidings archive verify`
+  --data-dir  Ok, Segments, Frames, Bytes, and Faults with File, Offset, Fault and Help; Archive
+              with its Url, First and Last frame, and Checked as for `tidings archive verify`
   --cluster   Same, From, To, FirstDifference, Servers, NotCompared and ArchiveFault
   --head      the head
   --against   Result, Same and Changed")]
