@@ -3,7 +3,7 @@
 #     tidings counter add failed-allocations --namespace '*' --topic Allocation --severity error --once-per key
 #     tidings counter add backups --topic Backup --filter 'Type == "Done"'
 #
-# Prometheus's token must be allowed to read these events; see docs/counters.md.
+# Prometheus's token must be allowed to read these events; see docs/guides/counters.md.
 # Every server counts all events, so the rules take the maximum of the servers, not their sum.
 # event-alerts.test.yml tests the rules: promtool test rules event-alerts.test.yml
 

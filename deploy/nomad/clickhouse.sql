@@ -1,4 +1,4 @@
--- The table for `tidings logs` with to = "clickhouse": see docs/logs.md.
+-- The table for `tidings logs` with to = "clickhouse": see docs/guides/logs.md.
 --
 -- The columns from job_type on are needed only if `fields` or `meta` selects them. With
 -- ?input_format_skip_unknown_fields=1 in the collector's URL, ClickHouse drops fields without a column.

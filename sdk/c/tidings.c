@@ -1,4 +1,4 @@
-/* Client for the events socket of the agent. docs/events-socket.md describes the protocol.
+/* Client for the events socket of the agent. docs/guides/events-socket.md describes the protocol.
  *
  *   callers ──▶ unsent ──▶ socket ──▶ sent ── "ok" or "refused" ──▶ done
  *                 ▲                     │

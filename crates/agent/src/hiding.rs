@@ -114,7 +114,7 @@ impl Hiding {
                     info!(
                         "credentials in Kubernetes, Nomad and inboxes are not recognised, because an earlier release \
                          created the timeline; set hide.credentials = true on all servers to hide them, or false to \
-                         silence this hint: see docs/secrets.md"
+                         silence this hint: see docs/operating/secrets.md"
                     );
                 }
                 return;

@@ -789,7 +789,7 @@ mod tests {
 
     #[test]
     fn json_of_every_verb_is_documented() {
-        let page = include_str!("../../../docs/command-line.md");
+        let page = include_str!("../../../docs/reference/command-line.md");
         let (_, section) = page.split_once("## Output for programs").unwrap();
         let is_named = |name: &str| section.contains(&format!("`{name}`"));
         for_each_verb(&mut |verb, path| {

@@ -16,7 +16,7 @@ use tidings_interop::{
 };
 
 const TOKEN: &str = "the-token-of-all-agents";
-const ACCESS_PAGE: &str = include_str!("../../../docs/access.md");
+const ACCESS_PAGE: &str = include_str!("../../../docs/operating/access.md");
 
 /// Runs `tidings` with the agents' own token, and returns whether it succeeded, and its output.
 fn run(agent: &Agent, arguments: &[&str]) -> Result<(bool, String)> {

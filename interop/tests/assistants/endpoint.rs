@@ -147,7 +147,7 @@ fn links_have_the_address_that_a_proxy_passes_on() -> Result<()> {
 
 #[test]
 fn manual_lists_each_tool_with_its_arguments() -> Result<()> {
-    let manual = include_str!("../../../docs/assistants.md");
+    let manual = include_str!("../../../docs/guides/assistants.md");
     let listed = post(&Agent::start()?, &[], &message(1, "tools/list", &json!({})))?.json()?;
     for tool in listed["result"]["tools"].as_array().context("no tools")? {
         let name = tool["name"].as_str().context("no name")?;

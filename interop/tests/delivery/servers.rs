@@ -13,7 +13,7 @@ use tidings_interop::cluster::{Cluster, ClusterOptions, rounds};
 
 use crate::delivery::receiver::{AcceptedEvent, Behavior, Receiver};
 
-/// The limit that `docs/delivery.md` states.
+/// The limit that `docs/guides/delivery.md` states.
 const REPEATS_MAX: usize = 2_000;
 /// How long to wait, longer than the longest delay between two attempts.
 const TIMEOUT: Duration = Duration::from_secs(90);

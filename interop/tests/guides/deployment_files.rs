@@ -87,9 +87,9 @@ fn service_unit_needs_only_systemd_239_and_permits_netlink() -> Result<()> {
     for file in [
         "deploy/tidings.service",
         "packaging/tidings.toml",
-        "docs/gluster.md",
-        "docs/operations.md",
-        "docs/upgrading.md",
+        "docs/guides/gluster.md",
+        "docs/operating/operations.md",
+        "docs/operating/upgrading.md",
     ] {
         assert!(!read(file)?.contains("%d/"), "{file}: %d needs systemd 251");
     }
@@ -155,7 +155,7 @@ fn metrics_in_alerts_and_dashboard_exist() -> Result<()> {
 fn check_counters_of_event_alerts(cluster: &Cluster) -> Result<()> {
     let (rules, manual) = (
         read("deploy/monitoring/event-alerts.yml")?,
-        read("docs/counters.md")?,
+        read("docs/guides/counters.md")?,
     );
     let relay = &cluster.relays[0];
     let blocks = manual.split("```sh\n").skip(1);

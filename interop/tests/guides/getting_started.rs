@@ -1,4 +1,4 @@
-//! Runs the commands of `docs/getting-started.md` and `docs/investigate.md` as typed, except that servers use free ports.
+//! Runs the commands of `docs/tutorials/getting-started.md` and `docs/tutorials/investigate.md` as typed, except that servers use free ports.
 
 use std::fs::File;
 use std::os::unix::process::CommandExt as _;
@@ -175,7 +175,7 @@ impl Drop for Reader {
 fn commands_of_getting_started_work_as_typed() -> Result<()> {
     installed_program("/usr/bin/curl")?;
     installed_program("/usr/bin/python3")?;
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/getting-started.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/tutorials/getting-started.md");
     let page = std::fs::read_to_string(page)?;
     let mut reader = Reader::new()?;
     for block in blocks(&page) {
@@ -212,7 +212,7 @@ fn words_without_times(output: &str) -> Vec<Vec<&str>> {
 
 #[test]
 fn commands_of_the_investigation_print_what_the_page_shows() -> Result<()> {
-    let page = include_str!("../../../docs/investigate.md");
+    let page = include_str!("../../../docs/tutorials/investigate.md");
     let mut reader = Reader::new()?;
     reader.run("tidings agent --dev")?;
     let mut compared = 0;

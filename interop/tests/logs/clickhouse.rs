@@ -102,7 +102,7 @@ fn sql(url: &str, statement: &str) -> Result<String> {
 fn documented(start: &str) -> &'static str {
     let docs = concat!(
         include_str!("../../../deploy/nomad/clickhouse.sql"),
-        include_str!("../../../docs/logs.md")
+        include_str!("../../../docs/guides/logs.md")
     );
     let (statement, _) = docs[docs.find(start).unwrap()..].split_once(';').unwrap();
     statement

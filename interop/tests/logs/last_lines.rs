@@ -15,7 +15,7 @@ use crate::logs::long_run::endpoint::Endpoint;
 use crate::logs::long_run::waiting::eventually;
 use crate::logs::node::stop;
 
-const DOCUMENT: &str = include_str!("../../../docs/logs.md");
+const DOCUMENT: &str = include_str!("../../../docs/guides/logs.md");
 const TOKEN: &str = "management-token-of-the-last-lines-test";
 
 fn failing_job(name: &str) -> String {

@@ -45,7 +45,7 @@ test("an empty timeline explains how to connect a source, with commands that wor
     [nomad, "nomad"],
     [demo, "demo"],
   ]) {
-    const manual = readFileSync(new URL(`../../../docs/${name}.md`, import.meta.url), "utf8");
+    const manual = readFileSync(new URL(`../../../docs/tutorials/${name}.md`, import.meta.url), "utf8");
     for (const part of command.split(/ (?=tidings)/)) assert(manual.includes(part), part);
   }
   const env = { PROGRAM: requireEnv("TIDINGS_BIN") };

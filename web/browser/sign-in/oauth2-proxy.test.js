@@ -1,4 +1,4 @@
-// The page behind a real oauth2-proxy, with the options of docs/sign-in.md.
+// The page behind a real oauth2-proxy, with the options of docs/operating/sign-in.md.
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";

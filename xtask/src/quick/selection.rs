@@ -141,7 +141,7 @@ mod tests {
             "Cargo.toml",
             "workspace = { resolver = '3', members = ['rules', 'source', 'middle', 'top'] }",
         ),
-        ("docs/page.md", ""),
+        ("docs/guides/page.md", ""),
         ("rules/Cargo.toml", "lib.test = false"),
         (
             "rules/src/lib.rs",
@@ -157,7 +157,7 @@ mod tests {
         ("middle/src/lib.rs", ""),
         (
             "middle/tests/middle_tests/main.rs",
-            "mod shared; pub fn a() { let _ = \"../docs/page.md\"; } #[test] fn b() { a() }",
+            "mod shared; pub fn a() { let _ = \"../docs/guides/page.md\"; } #[test] fn b() { a() }",
         ),
         ("middle/tests/middle_tests/shared.rs", ""),
         (
@@ -216,7 +216,7 @@ mod tests {
             ("source/src/summary_rules.json", "source top"),
             ("middle/README.md", "middle middle_tests"),
             ("middle/Cargo.toml", "middle middle_tests top top_tests"),
-            ("docs/page.md", "middle_tests"),
+            ("docs/guides/page.md", "middle_tests"),
             ("docs/other.md", ""),
             ("Cargo.lock", "middle middle_tests source top top_tests"),
         ] {

@@ -134,7 +134,7 @@ fn parse_instances(
                 keys => format!(" except {}", keys.join(" and ")),
             };
             parsed.problems.push(origin.problem(format!(
-                "unknown key \"{table_name}.{key}\"; a {} has the settings of [{}]{except}: see docs/configuration.md",
+                "unknown key \"{table_name}.{key}\"; a {} has the settings of [{}]{except}: see docs/reference/configuration.md",
                 instances.noun, section.name
             )));
         }
@@ -199,7 +199,7 @@ fn most_similar(candidates: impl Iterator<Item = (&'static str, f64)>) -> Option
 fn with_suggestion(problem: String, suggestion: Option<String>) -> String {
     match suggestion {
         Some(suggestion) => format!("{problem}; did you mean {suggestion}?"),
-        None => format!("{problem}; docs/configuration.md lists every key"),
+        None => format!("{problem}; docs/reference/configuration.md lists every key"),
     }
 }
 
@@ -273,7 +273,7 @@ mod tests {
             ),
             (
                 "[zzzzqqqq]\nx = 1",
-                "t.toml:1:2: unknown section [zzzzqqqq]; docs/configuration.md lists every key",
+                "t.toml:1:2: unknown section [zzzzqqqq]; docs/reference/configuration.md lists every key",
             ),
             (
                 "http = 3",
@@ -303,7 +303,7 @@ mod tests {
     fn columns_count_characters() {
         assert_eq!(
             problems("x = \"ä\"\n\"ö\".y = 1")[1],
-            "t.toml:2:1: unknown section [ö]; docs/configuration.md lists every key"
+            "t.toml:2:1: unknown section [ö]; docs/reference/configuration.md lists every key"
         );
     }
 

@@ -65,7 +65,7 @@ pub fn sample() -> String {
     out
 }
 
-/// The reference in `docs/configuration.md`: a table for each section.
+/// The reference in `docs/reference/configuration.md`: a table for each section.
 pub fn reference() -> String {
     let defaults = documented_defaults();
     let links = SECTIONS

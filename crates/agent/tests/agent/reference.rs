@@ -36,7 +36,7 @@ fn sample_file_contains_all_settings() {
 
 #[test]
 fn reference_page_contains_all_settings() {
-    check_file("docs/configuration.md", &reference(), |text| {
+    check_file("docs/reference/configuration.md", &reference(), |text| {
         let (before, rest) = text.split_once(BEGIN).expect("the page has the first mark");
         let (settings, after) = rest.split_once(END).expect("the page has the second mark");
         (

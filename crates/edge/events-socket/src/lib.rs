@@ -5,7 +5,7 @@
 //!         ◀──ok 4711──     └─ stops reading while too many events are unanswered
 //! ```
 //!
-//! Each line gets a one-line response, in order. `docs/events-socket.md` describes the protocol.
+//! Each line gets a one-line response, in order. `docs/guides/events-socket.md` describes the protocol.
 
 mod config;
 mod connection;

@@ -1,4 +1,4 @@
-//! Maps the body of an inbound webhook to events. `docs/mappings.md` describes the language.
+//! Maps the body of an inbound webhook to events. `docs/reference/mappings.md` describes the language.
 //!
 //! ```text
 //! TOML ──parse──▶ Mapping: authentication, setup, rules

@@ -39,7 +39,7 @@ fn committed_files_match_the_types() {
     for (file, derived) in [
         ("openapi.json", format!("{document:#}\n")),
         (
-            "../../../docs/http-reference.md",
+            "../../../docs/reference/http-reference.md",
             reference::render(&document),
         ),
     ] {

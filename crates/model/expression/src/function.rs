@@ -15,7 +15,7 @@ const SHORT_CHARS: usize = 7;
 
 /// A function whose arguments are ordinary values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs)] // `docs/expressions.md` describes each
+#[allow(missing_docs)] // `docs/reference/expressions.md` describes each
 pub enum Function {
     Bool,
     Bytes,

@@ -1,5 +1,5 @@
 //! The language in which users write filters, mappings, rules and paths: a subset of CEL, the Common Expression
-//! Language. `docs/expressions.md` teaches it.
+//! Language. `docs/reference/expressions.md` teaches it.
 //!
 //! ```text
 //! text ──parse──▶ syntax tree ──Compiler: resolve names──▶ Node ──Scope: variables, Budget──▶ Value, or Problem

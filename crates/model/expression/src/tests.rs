@@ -30,7 +30,7 @@ fn evaluate(source: &str, body: &str) -> Result<Json, String> {
 
 #[test]
 fn examples_of_the_manual_give_their_results() {
-    let page = include_str!("../../../../docs/expressions.md");
+    let page = include_str!("../../../../docs/reference/expressions.md");
     let (_, rest) = page.split_once("```json\n").unwrap();
     let (payload, rest) = rest.split_once("\n```").unwrap();
     let rows = rest.lines().filter_map(|line| line.strip_prefix("| `"));

@@ -10,7 +10,7 @@
 //! source: a program creates its first `Rules` from [`RuleFiles`], and passes them to everything that needs them.
 //!
 //! A rule is a tree of parts (`part`), which `rule_parser` builds and `scope` applies to an event. Its leaves are
-//! expressions (`cel/`), as `docs/severity.md` teaches them. The built-in rules and the `released`
+//! expressions (`cel/`), as `docs/reference/severity.md` teaches them. The built-in rules and the `released`
 //! syntax have paths instead (`field_path`). Both read payloads as text, and decode only the values that they name.
 
 mod built_in;

@@ -1,4 +1,4 @@
-//! The tables and the plot in `docs/performance.md`, measured in simulated pools. All except the CPU time are reproducible.
+//! The tables and the plot in `docs/reference/performance.md`, measured in simulated pools. All except the CPU time are reproducible.
 
 use std::time::Duration;
 

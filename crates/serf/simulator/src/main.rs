@@ -28,7 +28,7 @@ struct Arguments {
     /// Number of lost datagrams per million
     #[arg(long, default_value_t = 0)]
     loss: usize,
-    /// Instead of one pool, simulate those of docs/performance.md: print the tables, and write the plot to this file
+    /// Instead of one pool, simulate those of docs/reference/performance.md: print the tables, and write the plot to this file
     #[arg(long, value_name = "FILE")]
     figures: Option<std::path::PathBuf>,
 }

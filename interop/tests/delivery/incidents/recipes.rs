@@ -1,4 +1,4 @@
-//! Runs the commands of `docs/notifications.md` unchanged, against mock servers for PagerDuty and Grafana.
+//! Runs the commands of `docs/guides/notifications.md` unchanged, against mock servers for PagerDuty and Grafana.
 
 use std::path::Path;
 use std::process::Command;
@@ -12,7 +12,7 @@ use super::{CriticalAlert, await_body, bodies, lower_memory, run};
 use crate::delivery::receiver::{Behavior, Receiver};
 use crate::delivery::sinks::start;
 
-const PAGE: &str = include_str!("../../../../docs/notifications.md");
+const PAGE: &str = include_str!("../../../../docs/guides/notifications.md");
 const ROUTING_KEY: &str = "0123456789abcdef0123456789abcdef";
 
 /// Runs the first block of commands under a heading, with a stand-in in place of the service.

@@ -4,6 +4,7 @@ mod limits;
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 
@@ -13,8 +14,6 @@ use crate::files::{find_files, is_rust, root};
 const TEST_FOLDERS: [&str; 4] = ["crates", "interop", "sim", "xtask"];
 /// Folders that contain a `Cargo.toml`.
 const MANIFEST_FOLDERS: [&str; 6] = ["bench", "crates", "fuzz", "interop", "sim", "xtask"];
-/// Folders that contain documents.
-const DOCUMENT_FOLDERS: [&str; 4] = ["", "docs", "docs/compatibility", "docs/decisions"];
 
 /// Names of all functions with a test attribute.
 fn test_names() -> Result<BTreeSet<String>> {
@@ -48,7 +47,7 @@ fn guarantees_of(test: &str) -> impl Iterator<Item = &str> {
 
 #[test]
 fn documented_and_tested_guarantees_are_the_same() -> Result<()> {
-    let page = fs::read_to_string(root().join("docs/guarantees.md"))?;
+    let page = fs::read_to_string(root().join("docs/concepts/guarantees.md"))?;
     let anchors = anchors(&page);
     let first_words = anchors.iter().filter_map(|anchor| anchor.split('-').next());
     let documented: BTreeSet<_> = first_words.flat_map(guarantees_of).collect();
@@ -72,17 +71,18 @@ fn anchors(page: &str) -> BTreeSet<String> {
         .collect()
 }
 
+fn is_markdown(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension == "md")
+}
+
 #[test]
 fn relative_links_in_documents_have_a_target() -> Result<()> {
     let mut documents = Vec::new();
-    for folder in DOCUMENT_FOLDERS {
-        for entry in fs::read_dir(root().join(folder))? {
-            let path = entry?.path();
-            if path.extension().is_some_and(|extension| extension == "md") {
-                documents.push(path);
-            }
-        }
+    for entry in fs::read_dir(root())? {
+        documents.push(entry?.path());
     }
+    documents.retain(|path| is_markdown(path));
+    find_files(&root().join("docs"), &is_markdown, &mut documents)?;
     ensure!(documents.len() > 10, "too few documents: {documents:?}");
     for path in documents {
         let document = path.display();

@@ -15,7 +15,7 @@ use tidings_text::secret_url::SecretUrl;
 
 section! {
     /// Keeps sealed segments of the history in S3-compatible storage or in a mounted directory: see
-    /// `docs/archive.md`. Give all servers the same values. With an archive, `[retention]` only
+    /// `docs/operating/archive.md`. Give all servers the same values. With an archive, `[retention]` only
     /// removes archived segments from the servers' disks. A change that keeps less waits for a day
     /// or for `tidings retention confirm`.
     #[section(archive)]

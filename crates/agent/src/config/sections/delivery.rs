@@ -9,7 +9,7 @@ const ENVIRONMENT: &str = "environment";
 
 section! {
     /// What this server may access to deliver events to webhooks and other sinks: see
-    /// `docs/delivery.md`.
+    /// `docs/guides/delivery.md`.
     #[section(delivery)]
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct DeliveryConfig {

@@ -5,7 +5,7 @@ use tidings_settings::{File, GIB, List, MIB, OrOff, Size, section};
 
 section! {
     /// Receives the events of Gluster's daemons, in place of `glustereventsd`: see
-    /// `docs/gluster.md`.
+    /// `docs/guides/gluster.md`.
     #[section(gluster)]
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct GlusterConfig {

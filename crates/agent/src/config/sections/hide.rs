@@ -36,7 +36,7 @@ const NOMAD_VERSIONS: [&str; 2] = ["OriginIndex", "*.ModifyIndex"];
 const NOMAD_SERVICE_TAGS: &str = "Service.Tags";
 
 section! {
-    /// What to replace by a digest before it reaches the timeline: see `docs/secrets.md`. This section applies to
+    /// What to replace by a digest before it reaches the timeline: see `docs/operating/secrets.md`. This section applies to
     /// Kubernetes, Nomad and inboxes, and all servers need the same settings. A table such as `[hide.sources.nomad]`
     /// has the same settings for one of `kubernetes`, `nomad` and `inboxes`; its lists add to these. Events that
     /// programs publish are changed only by `[hide.sources.published]`.

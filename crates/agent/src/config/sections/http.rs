@@ -75,7 +75,7 @@ section! {
         #[setting(OrOff(Size(64 * KIB..=TIB)), reloadable)]
         team_bytes_per_second_max: Option<u64> = Api::default().team_bytes_per_second_max,
         /// Whether a team may store only its share of entries, webhooks, counters, inboxes and
-        /// event types: see `docs/shares.md`. `"auto"` is true, unless the release `661d00c` or an
+        /// event types: see `docs/reference/shares.md`. `"auto"` is true, unless the release `661d00c` or an
         /// earlier one created the data directory. Give all servers the same value.
         #[setting(OrAuto(Switch), reloadable)]
         team_quotas: Option<bool> = None,

@@ -6,7 +6,7 @@ use tidings_settings::{Address, Conflict, File, OrOff, SECOND, Switch, TimeSpan,
 use tidings_text::secret_url::SecretUrl;
 
 section! {
-    /// How this agent accepts the webhooks of other systems: see `docs/inboxes.md`.
+    /// How this agent accepts the webhooks of other systems: see `docs/guides/inboxes.md`.
     #[section(inboxes)]
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct InboxesConfig {

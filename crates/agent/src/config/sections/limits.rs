@@ -117,7 +117,7 @@ pub(super) static SECTION: Section = Section {
         Setting::new(
             "limits.buffered_bytes",
             &Field::new(|c| &mut c.buffered_bytes, Size(MIB..=64 * GIB)),
-            "[Memory for the bodies of all requests](operations.md#memory-for-requests), and for what \
+            "[Memory for the bodies of all requests](../operating/operations.md#memory-for-requests), and for what \
              they become when they are decompressed, parsed, validated and mapped. Beyond it, or beyond \
              the share of a team or an inbox, requests are answered with 503 and `Retry-After`. Deliveries to inboxes whose \
              signatures are not verified yet may use half as much in addition, and at least 50 MiB.",

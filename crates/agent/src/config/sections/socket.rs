@@ -2,7 +2,7 @@ use tidings_settings::{List, OrOff, Text, section};
 
 section! {
     /// Unix sockets at which programs on this machine publish events, without an address or a
-    /// token: see `docs/events-socket.md`.
+    /// token: see `docs/guides/events-socket.md`.
     #[section(socket)]
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct SocketConfig {

@@ -12,7 +12,7 @@ fn rule(lines: &str) -> Mapping {
 
 #[test]
 fn example_of_the_manual_gives_its_sentence() {
-    let page = include_str!("../../../../../docs/mappings.md");
+    let page = include_str!("../../../../../docs/reference/mappings.md");
     let block = |language: &str| {
         let (_, rest) = page.split_once(&format!("```{language}\n")).unwrap();
         rest.split_once("```").unwrap().0

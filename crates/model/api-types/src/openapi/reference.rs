@@ -20,7 +20,7 @@ const ERROR_REPEATS_MAX: usize = 12;
 /// The rows of a table. Their cells are Markdown.
 type Rows = Vec<Vec<String>>;
 
-/// The text of `docs/http-reference.md`.
+/// The text of `docs/reference/http-reference.md`.
 pub(crate) fn render(document: &Value) -> String {
     let operations: Vec<(String, &Value)> = entries(&document["paths"])
         .flat_map(|(path, methods)| {

@@ -11,7 +11,7 @@ use tidings_expression::{Budget, Compiler, Reading, Scope, Value};
 
 use self::textproto::Field;
 
-/// The number of cases that pass. `docs/expressions.md` states it too.
+/// The number of cases that pass. `docs/reference/expressions.md` states it too.
 const PASSING_CASES: usize = 1_062;
 
 const STEPS: usize = 100_000;

@@ -73,7 +73,7 @@ fn documented_links_keep_a_key_inside_its_string() {
     event["Key"] = json!("a\"'&b");
     let line = line_of(&[event]);
     let event = FrameView::parse(&line).unwrap().events()[0];
-    let templates = include_str!("../../../../../docs/links.md")
+    let templates = include_str!("../../../../../docs/guides/links.md")
         .lines()
         .filter_map(|it| it.strip_prefix("url = "));
     let addresses = templates.map(|it| {

@@ -12,14 +12,14 @@ use tracing::warn;
 use super::time_span::TimeSpan;
 use crate::Error;
 
-/// With `[logs.direct]`, the collector ships lines [without Vector](logs.md#without-vector). It reloads files with
+/// With `[logs.direct]`, the collector ships lines [without Vector](../guides/logs.md#without-vector). It reloads files with
 /// secrets, headers and certificates when they change.
 #[derive(Clone, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct DirectConfig {
-    /// The target: `loki`, `elasticsearch` (any `_bulk` API), [`clickhouse`](logs.md#clickhouse),
-    /// [`otlp`](logs.md#opentelemetry), `file` or `stdout`.
+    /// The target: `loki`, `elasticsearch` (any `_bulk` API), [`clickhouse`](../guides/logs.md#clickhouse),
+    /// [`otlp`](../guides/logs.md#opentelemetry), `file` or `stdout`.
     #[cfg_attr(test, schemars(with = "String"))]
     pub to: Target,
     /// Address of the server, such as `http://loki:3100` or `https://name:password@host`. A query string is sent with

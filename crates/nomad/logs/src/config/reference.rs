@@ -1,4 +1,4 @@
-//! Derives `docs/logs-reference.md` from the doc comments and the defaults of the settings.
+//! Derives `docs/reference/logs-reference.md` from the doc comments and the defaults of the settings.
 
 use std::fs;
 use std::path::Path;
@@ -15,7 +15,7 @@ const INTRODUCTION: &str = "\
 
 <!-- Written by `cargo xtask generate` from crates/nomad/logs. -->
 
-[`tidings logs`](logs.md) reads these tables from the TOML file in `--config`. Its flags override keys of `[logs]`, such \
+[`tidings logs`](../guides/logs.md) reads these tables from the TOML file in `--config`. Its flags override keys of `[logs]`, such \
 as `--alloc-dir` for `alloc_dir`. After a restart, changed settings apply to running tasks too.
 ";
 
@@ -56,13 +56,13 @@ fn description(schema: &Value) -> String {
 
 #[test]
 fn committed_files_are_current() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/logs-reference.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/logs-reference.md");
     if std::env::var_os("TIDINGS_WRITE_REFERENCE").is_some() {
         fs::write(&path, page()).unwrap();
     }
     assert!(
         fs::read_to_string(path).unwrap() == page(),
-        "docs/logs-reference.md differs from the settings; run `cargo xtask generate`"
+        "docs/reference/logs-reference.md differs from the settings; run `cargo xtask generate`"
     );
 }
 

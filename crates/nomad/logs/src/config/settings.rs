@@ -14,7 +14,7 @@ use crate::line_time::LineTime;
 
 const DELETED_BYTES_DEFAULT: u64 = 1 << 30;
 
-// The doc comments of the settings become docs/logs-reference.md.
+// The doc comments of the settings become docs/reference/logs-reference.md.
 /// The general settings of the collector.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -30,7 +30,7 @@ pub struct Config {
     pub out: Option<PathBuf>,
     /// Directory for the collector's own state, which collectors cannot share.
     pub data_dir: PathBuf,
-    /// [Structure](logs.md#layouts) of Vector's configuration: `per-task`, `table` or `table-memory`.
+    /// [Structure](../guides/logs.md#layouts) of Vector's configuration: `per-task`, `table` or `table-memory`.
     #[cfg_attr(test, schemars(with = "String"))]
     pub layout: Layout,
     /// File format of Vector's configuration: `toml` or `yaml`.
@@ -57,7 +57,7 @@ pub struct Config {
     /// File with the process ID of Vector, which receives SIGHUP after each change.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub vector_pid_file: Option<PathBuf>,
-    /// Directory with [templates](logs.md#templates) for additional files.
+    /// Directory with [templates](../guides/logs.md#templates) for additional files.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub templates: Option<PathBuf>,
     /// Listen address for `/health` and `/metrics`. Without it, no port is opened.
@@ -72,7 +72,7 @@ pub struct Config {
     /// File with the token for Nomad, in place of `NOMAD_TOKEN`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nomad_token_file: Option<PathBuf>,
-    /// Address of a tidings agent that [follows Nomad](nomad.md), so that all nodes share one stream from Nomad. The
+    /// Address of a tidings agent that [follows Nomad](../tutorials/nomad.md), so that all nodes share one stream from Nomad. The
     /// collector sends it the token for Nomad.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<String>"))]
@@ -93,7 +93,7 @@ pub struct Config {
     pub meta: Vec<String>,
     /// Longest line that Vector reads, in bytes. It drops longer ones.
     pub max_line_bytes: usize,
-    /// Without Vector: the format of [the time in a line](logs.md#times-of-lines), for tasks without
+    /// Without Vector: the format of [the time in a line](../guides/logs.md#times-of-lines), for tasks without
     /// `logs_time_format`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time_format: Option<String>,
@@ -103,8 +103,8 @@ pub struct Config {
     /// Without Vector: total size of deleted files that stay open until the target has accepted them. They still use
     /// disk space.
     pub max_deleted_bytes: u64,
-    /// Where events about [lost lines](logs.md#lost-lines) and last lines go: addresses of tidings agents, separated by
-    /// commas, or the absolute path of an [events socket](events-socket.md). By default the agent that runs the
+    /// Where events about [lost lines](../guides/logs.md#lost-lines) and last lines go: addresses of tidings agents, separated by
+    /// commas, or the absolute path of an [events socket](../guides/events-socket.md). By default the agent that runs the
     /// collector, or else `events_from`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<String>"))]

@@ -8,7 +8,7 @@ const STREAM_BYTES_MAX: usize = 32 << 10;
 const EVENTS_PER_MINUTE_MAX: usize = 6_000;
 
 /// With `[logs.last_lines]`, even if it is empty, the collector publishes
-/// [the last lines of tasks that fail](logs.md#the-last-lines-of-a-failed-task).
+/// [the last lines of tasks that fail](../guides/logs.md#the-last-lines-of-a-failed-task).
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
@@ -19,7 +19,7 @@ pub struct LastLinesConfig {
     pub bytes: usize,
     /// Events of this node, at most 6,000. As many can be published at once.
     pub events_per_minute: usize,
-    /// Whether to [replace credentials](secrets.md) by digests. Without a value, they are replaced unless an earlier
+    /// Whether to [replace credentials](../operating/secrets.md) by digests. Without a value, they are replaced unless an earlier
     /// release has collected last lines in this data directory.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hide_credentials: Option<bool>,

@@ -217,7 +217,7 @@ fn result(response: &Response) -> Insert {
         (None, 413) => Insert::Failed(SendResult::TooLarge),
         (Some(VIOLATED_CONSTRAINT), _) => Insert::Violation(response.describe(&text)),
         (Some(UNKNOWN_TABLE | UNKNOWN_DATABASE), _) => retry(
-            "the table does not exist; create it as in docs/logs.md, or correct table in [logs.direct]",
+            "the table does not exist; create it as in docs/guides/logs.md, or correct table in [logs.direct]",
             false,
         ),
         (Some(UNKNOWN_USER | WRONG_PASSWORD | REQUIRED_PASSWORD | AUTHENTICATION_FAILED), _)
@@ -227,10 +227,10 @@ fn result(response: &Response) -> Insert {
         ),
         (Some(ACCESS_DENIED), _) => retry("the user needs GRANT INSERT on the table", false),
         _ if text.contains("Unknown field") => {
-            retry("the table lacks a column; add it as in docs/logs.md", true)
+            retry("the table lacks a column; add it as in docs/guides/logs.md", true)
         }
         _ if text.contains("(at row ") => retry(
-            "a column cannot store its value; give it the type in docs/logs.md",
+            "a column cannot store its value; give it the type in docs/guides/logs.md",
             true,
         ),
         _ => retry("cannot insert into ClickHouse", false),
