@@ -56,7 +56,8 @@ fn description(schema: &Value) -> String {
 
 #[test]
 fn committed_files_are_current() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/logs-reference.md");
+    let path =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/logs-reference.md");
     if std::env::var_os("TIDINGS_WRITE_REFERENCE").is_some() {
         fs::write(&path, page()).unwrap();
     }

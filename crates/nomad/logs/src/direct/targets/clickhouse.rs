@@ -226,9 +226,10 @@ fn result(response: &Response) -> Insert {
             false,
         ),
         (Some(ACCESS_DENIED), _) => retry("the user needs GRANT INSERT on the table", false),
-        _ if text.contains("Unknown field") => {
-            retry("the table lacks a column; add it as in docs/guides/logs.md", true)
-        }
+        _ if text.contains("Unknown field") => retry(
+            "the table lacks a column; add it as in docs/guides/logs.md",
+            true,
+        ),
         _ if text.contains("(at row ") => retry(
             "a column cannot store its value; give it the type in docs/guides/logs.md",
             true,
