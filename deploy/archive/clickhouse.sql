@@ -1,4 +1,4 @@
--- A view for `clickhouse local` or chDB with one row for each archived event: see docs/operating/archive.md. Replace the path
+-- A view for `clickhouse local` or chDB with one row for each archived event: see docs/operating/archive-queries.md. Replace the path
 -- with that of your archive and timeline.
 CREATE VIEW events AS
 SELECT e.Index AS Index, e.Topic AS Topic, e.Type AS Type, e.Key AS Key, e.Namespace AS Namespace,

@@ -1,4 +1,4 @@
--- A view for DuckDB with one row for each archived event: see docs/operating/archive.md. Replace the path with that of your
+-- A view for DuckDB with one row for each archived event: see docs/operating/archive-queries.md. Replace the path with that of your
 -- archive and timeline. For s3:// paths, DuckDB needs its extension httpfs, which the tests do not cover.
 -- maximum_object_size must exceed the setting limits.transaction_bytes.
 --

@@ -9,7 +9,7 @@
 //!
 //! The history moves through its three tiers meanwhile: plain, compressed, and archived in a directory.
 //! The run fails if an answer differs from the model, no user reads one of the tiers, a health check takes more than a
-//! second, or an agent needs more memory than `docs/operating/operations.md` plans.
+//! second, or an agent needs more memory than `docs/operating/sizing.md` plans.
 //!
 //! The seed determines the events and what each user asks for, but not the timing. To test a new kind of request, add
 //! a file to `users/` and a row to its `ACTIONS`.

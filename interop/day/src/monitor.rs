@@ -14,7 +14,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 
 const MIB: u64 = 1 << 20;
 
-/// The figures of "How much memory and disk to plan" in `docs/operating/operations.md`, for the limits of this cluster.
+/// The figures of `docs/operating/sizing.md`, for the limits of this cluster.
 fn planned_bytes(agent: usize, events: u64) -> u64 {
     // The largest request of the day is a delivery, and only its inbox uses the spool that much.
     let (budget, largest_request, inbox_spool) = (128 * MIB, 150 * MIB, 200 * MIB);

@@ -1,4 +1,4 @@
-//! DuckDB and ClickHouse read a real archive, with the statements of `docs/operating/archive.md` and `deploy/archive`.
+//! DuckDB and ClickHouse read a real archive, with the statements of `docs/operating/archive-queries.md` and `deploy/archive`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,7 +16,7 @@ use tidings_interop::{
 use crate::archive::objects::{self, PREFIX};
 use crate::archive::servers::{NO_SNAPSHOTS, UPLOAD_TIMEOUT};
 
-const PAGE: &str = include_str!("../../../docs/operating/archive.md");
+const PAGE: &str = include_str!("../../../docs/operating/archive-queries.md");
 const DUCKDB_VIEW: &str = include_str!("../../../deploy/archive/duckdb.sql");
 const CLICKHOUSE_VIEW: &str = include_str!("../../../deploy/archive/clickhouse.sql");
 /// Runs statements in either engine, which downloads no extension.

@@ -88,7 +88,7 @@ fn service_unit_needs_only_systemd_239_and_permits_netlink() -> Result<()> {
         "deploy/tidings.service",
         "packaging/tidings.toml",
         "docs/guides/gluster.md",
-        "docs/operating/operations.md",
+        "docs/operating/running.md",
         "docs/operating/upgrading.md",
     ] {
         assert!(!read(file)?.contains("%d/"), "{file}: %d needs systemd 251");
