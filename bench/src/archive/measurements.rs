@@ -139,11 +139,11 @@ impl Measurements<'_> {
             .iter()
             .map(|question| agent.measure(question, effort));
         let answers = answers.collect::<Result<Vec<_>>>()?;
-        agent.server.stop()?;
         if self.options.alone {
+            agent.server.stop()?;
             for (question, answer) in questions.iter().zip(&answers) {
                 self.findings.add(
-                    question.name,
+                    &question.name,
                     format!("{} CPU ms", count(answer.median_ms())),
                 );
             }
@@ -153,11 +153,8 @@ impl Measurements<'_> {
         let peers = Peers::find(self.options.python_path.as_ref())?;
         let plain = self.tiers.folder(Tier::Plain);
         let folder = plain.join("peers");
-        peers.load(
-            &folder,
-            &plain.join("data/history"),
-            agent.contents.newest_index,
-        )?;
+        peers.load(&folder, &plain.join("data/history"), &agent)?;
+        agent.server.stop()?;
         let queries = questions
             .iter()
             .map(|question| &*question.queries[Engine::ClickHouse as usize]);
@@ -167,7 +164,9 @@ impl Measurements<'_> {
             &queries.collect::<Vec<_>>(),
             effort,
         )?;
-        for ((question, answer), other) in questions.iter().zip(&answers).zip(&others) {
+        for ((question, answer), other) in
+            questions.iter().zip(&answers).zip(others.iter().flatten())
+        {
             if let Some(difference) = answer.difference(other) {
                 bail!(
                     "{}: tidings and ClickHouse disagree: {difference}",
@@ -177,7 +176,7 @@ impl Measurements<'_> {
             let (own, other) = (answer.median_ms(), other.median_ms());
             let found = format!("{} CPU ms, ClickHouse {}", count(own), count(other));
             self.findings
-                .compare(question.name, found, own / other, QUESTION_TIME);
+                .compare(&question.name, found, own / other, QUESTION_TIME);
         }
         Ok(())
     }
@@ -257,7 +256,10 @@ impl Measurements<'_> {
             let mut agent = self.tiers.start(Tier::Archived(self.times))?;
             let (frames, before) = (agent.frames()?, ArchiveStatus::fetch(agent.address)?);
             let started = Instant::now();
-            let rows = frames.ask(&question.request).context(question.name)?.len();
+            let rows = frames
+                .ask(&question.request)
+                .with_context(|| question.name.clone())?
+                .len();
             let ms = started.elapsed().as_secs_f64() * 1e3;
             let after = ArchiveStatus::fetch(agent.address)?;
             agent.server.stop()?;

@@ -146,7 +146,7 @@ impl LoadedAgent {
     pub fn measure(&self, question: &Question, effort: Effort) -> Result<Timed> {
         let timed = self
             .repeat(&question.request, effort)
-            .context(question.name)?;
+            .with_context(|| question.name.clone())?;
         eprintln!("  {}: {} ms", question.name, count(timed.median_ms()));
         question.check(&timed.rows)?;
         Ok(timed)
@@ -156,7 +156,9 @@ impl LoadedAgent {
     /// steps of 10 ms, so a round repeats a fast question many times.
     fn repeat(&self, request: &Request, effort: Effort) -> Result<Timed> {
         let frames = self.frames()?;
+        let started = self.server.cpu_time()?;
         let rows = frames.ask(request)?;
+        let first_cpu_ms = (self.server.cpu_time()? - started).as_secs_f64() * 1e3;
         let round = |_| {
             let started = self.server.cpu_time()?;
             let mut answers = 0.0;
@@ -173,6 +175,10 @@ impl LoadedAgent {
             }
         };
         let cpu_ms = (0..effort.rounds).map(round).collect::<Result<_>>()?;
-        Ok(Timed { rows, cpu_ms })
+        Ok(Timed {
+            rows,
+            cpu_ms,
+            first_cpu_ms,
+        })
     }
 }

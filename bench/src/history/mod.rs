@@ -6,6 +6,7 @@
 //! ```
 
 pub mod asking;
+mod derived_fields;
 pub mod events;
 mod interference;
 pub mod loaded_agent;
@@ -122,7 +123,10 @@ pub fn run(options: &Options) -> Result<ExitCode> {
     let mut status = ExitCode::SUCCESS;
     for answers in &histories[0].answers {
         for (engine, peer) in Engine::ALL.iter().zip(&answers.peers) {
-            if let Some(difference) = answers.tidings.difference(peer) {
+            if let Some(difference) = peer
+                .as_ref()
+                .and_then(|peer| answers.tidings.difference(peer))
+            {
                 eprintln!(
                     "{}: tidings and {engine:?} disagree: {difference}",
                     answers.question.name
@@ -149,7 +153,7 @@ impl History<'_> {
         let mut agent = self.launcher.start(self.folder, self.events)?;
         if let Some(peers) = peers {
             let (folder, segments) = (self.folder.join("peers"), self.folder.join("data/history"));
-            peers.load(&folder, &segments, agent.contents.newest_index)?;
+            peers.load(&folder, &segments, &agent)?;
         }
         eprintln!("  waiting for the indexes");
         if self.is_first && self.options.has(Workload::Indexing) {

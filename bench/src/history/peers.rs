@@ -10,26 +10,38 @@ use serde::Serialize;
 use serde_json::json;
 use xtask::workspace::Workspace;
 
+use super::derived_fields;
+use super::loaded_agent::LoadedAgent;
 use super::timing::{Effort, Timed};
 use crate::process::SUPERVISED;
 
 const PROGRAM: &str = include_str!("peers.py");
 /// Exists when both engines have loaded all segments.
-const LOADED: &str = "loaded";
+const LOADED: &str = "loaded-with-derived-fields";
+
+/// Loads the file that [`derived_fields::export`] has written.
+const DERIVED_FIELDS: &str = r#"
+    CREATE TABLE derived AS FROM read_json('derived.ndjson', format = 'newline_delimited', columns = {"Index": 'UBIGINT',
+        Events: 'STRUCT(Summary STRUCT(Severity VARCHAR, Subject VARCHAR, Node VARCHAR, Change BOOLEAN))[]'})"#;
 
 /// Makes one row of each event in the frames of the file `SEGMENT`. The payload stays text.
 const EVENTS_OF_SEGMENT: &str = r#"
     SELECT e."Index", e.Topic, e.Type, e.Key, e.Namespace, coalesce(e.FilterKeys, []) AS FilterKeys, e.Id, e.Time, e.Node,
-        e.Source, e.Payload::VARCHAR AS Payload
-    FROM (SELECT unnest(Events) AS e FROM read_json('SEGMENT', format = 'newline_delimited', columns = {Events:
-        'STRUCT("Index" UBIGINT, Topic VARCHAR, Type VARCHAR, Key VARCHAR, Namespace VARCHAR, FilterKeys VARCHAR[],
-            Id VARCHAR, Time TIMESTAMP, Node VARCHAR, Source VARCHAR, Payload JSON)[]'}))"#;
+        e.Source, e.Publisher, d.Summary.Severity, d.Summary.Subject, d.Summary.Node AS AboutNode,
+        d.Summary.Change AS IsChange, e.Payload::VARCHAR AS Payload
+    FROM (SELECT unnest(frames.Events) AS e, unnest(derived.Events) AS d
+        FROM read_json('SEGMENT', format = 'newline_delimited', columns = {"Index": 'UBIGINT', Events:
+            'STRUCT("Index" UBIGINT, Topic VARCHAR, Type VARCHAR, Key VARCHAR, Namespace VARCHAR, FilterKeys VARCHAR[],
+                Id VARCHAR, Time TIMESTAMP, Node VARCHAR, Source VARCHAR, Publisher VARCHAR, Payload JSON)[]'}) AS frames
+        JOIN derived USING ("Index"))"#;
 
 const CLICKHOUSE_LOAD: [&str; 3] = [
     r#"CREATE TABLE events (
         "Index" UInt64, Topic LowCardinality(String), Type LowCardinality(String), Key String,
         Namespace LowCardinality(String), FilterKeys Array(String), Id String, Time DateTime64(6, 'UTC'),
-        Node LowCardinality(String), Source LowCardinality(String), Payload String,
+        Node LowCardinality(String), Source LowCardinality(String), Publisher LowCardinality(String),
+        Severity LowCardinality(String), Subject String, AboutNode LowCardinality(String), IsChange Bool, Payload String,
+        INDEX by_time Time TYPE minmax GRANULARITY 4,
         INDEX by_key Key TYPE bloom_filter(0.0001) GRANULARITY 1,
         INDEX by_filter_key FilterKeys TYPE bloom_filter(0.0001) GRANULARITY 1,
         INDEX by_word lower(Payload) TYPE text(tokenizer = splitByNonAlpha)
@@ -86,9 +98,9 @@ impl Peers {
         })
     }
 
-    /// Loads the frames up to `newest` into `folder`, unless an earlier run has done that. DuckDB converts each segment
-    /// in `history` to a Parquet file, and ClickHouse copies these files into its table.
-    pub fn load(&self, folder: &Path, history: &Path, newest: u64) -> Result<()> {
+    /// Loads the frames of the agent into `folder`, unless an earlier run has done that. DuckDB converts each segment in
+    /// `history` to a Parquet file, and ClickHouse copies these files into its table.
+    pub fn load(&self, folder: &Path, history: &Path, agent: &LoadedAgent) -> Result<()> {
         if folder.join(LOADED).exists() {
             return Ok(());
         }
@@ -97,7 +109,9 @@ impl Peers {
             fs::remove_dir_all(folder)?;
         }
         fs::create_dir_all(folder.join("parquet"))?;
-        let mut copies = Vec::new();
+        let newest = agent.contents.newest_index;
+        derived_fields::export(agent.address, newest, &folder.join("derived.ndjson"))?;
+        let mut copies = vec![DERIVED_FIELDS.to_owned()];
         for entry in fs::read_dir(history)? {
             let path = entry?.path();
             let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -105,7 +119,7 @@ impl Peers {
                 let segment = path.to_string_lossy().replace('\'', "''");
                 let events = EVENTS_OF_SEGMENT.replace("SEGMENT", &segment);
                 copies.push(format!(
-                    r#"COPY ({events} WHERE e."Index" <= {newest}) TO 'parquet/{name}.parquet' (FORMAT parquet, COMPRESSION zstd)"#
+                    r#"COPY ({events} WHERE e."Index" <= {newest} ORDER BY 1) TO 'parquet/{name}.parquet' (FORMAT parquet, COMPRESSION zstd)"#
                 ));
             }
         }
@@ -121,24 +135,22 @@ impl Peers {
         Ok(fs::write(folder.join(LOADED), "")?)
     }
 
-    /// Measures the equivalent queries of each question, and returns the fastest of each.
+    /// Measures the equivalent queries of each question, and returns the fastest of each, if it has any.
     pub fn ask(
         &self,
         engine: Engine,
         folder: &Path,
         questions: &[&[String]],
         effort: Effort,
-    ) -> Result<Vec<Timed>> {
+    ) -> Result<Vec<Option<Timed>>> {
         let mut answers = self
             .run(engine, folder, engine.setup(), &questions.concat(), effort)?
             .into_iter();
         let fastest = |queries: &&[String]| {
             let answers = answers.by_ref().take(queries.len());
-            answers
-                .min_by(|a, b| a.median_ms().total_cmp(&b.median_ms()))
-                .context("a question has no answer")
+            answers.min_by(|a, b| a.median_ms().total_cmp(&b.median_ms()))
         };
-        questions.iter().map(fastest).collect()
+        Ok(questions.iter().map(fastest).collect())
     }
 
     /// The version of an engine.

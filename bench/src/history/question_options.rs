@@ -4,12 +4,12 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use tidings_generator::RARE_WORD;
 
 use super::events::Events;
 use super::loaded_agent::LoadedAgent;
-use super::questions::{Question, questions};
+use super::questions::{Question, QuestionSet};
 use super::timing::Effort;
 use crate::run_options::RunOptions;
 
@@ -23,6 +23,10 @@ pub struct QuestionOptions {
     /// A word that few payloads have, and no other field
     #[arg(long, value_parser = word)]
     word: Option<String>,
+
+    /// Ask only these sets of questions [default: all]
+    #[arg(long, value_name = "SETS", value_delimiter = ',', value_enum)]
+    questions: Vec<QuestionSet>,
 
     /// Measure without ClickHouse and DuckDB
     #[arg(long)]
@@ -60,12 +64,15 @@ impl QuestionOptions {
     pub fn effort(&self) -> Effort {
         Effort {
             rounds: self.run.rounds(),
-            cpu_time_min: Duration::from_millis(if self.run.quick { 10 } else { 1_000 }),
+            cpu_time_min: Duration::from_millis(if self.run.quick { 10 } else { 500 }),
         }
     }
 
     pub fn questions(&self, agent: &LoadedAgent) -> Vec<Question> {
         let word = self.word.as_deref().unwrap_or(RARE_WORD);
-        questions(&agent.contents.subjects, word)
+        let sets = QuestionSet::value_variants().iter();
+        sets.filter(|set| self.questions.is_empty() || self.questions.contains(set))
+            .flat_map(|set| set.questions(&agent.contents.subjects, word))
+            .collect()
     }
 }

@@ -16,7 +16,7 @@ pub struct Answers {
     pub question: Question,
     pub tidings: Timed,
     /// In the order of [`Engine::ALL`]; empty without peers.
-    pub peers: Vec<Timed>,
+    pub peers: Vec<Option<Timed>>,
 }
 
 /// What was measured with one history.
@@ -52,7 +52,9 @@ pub fn render(page: &mut Page, histories: &[Figures]) {
 }
 
 fn beside_peers(page: &mut Page, figures: &Figures) {
-    let mut head = ["question", "rows", "tidings"].map(str::to_owned).to_vec();
+    let mut head = ["question", "rows", "first time", "tidings"]
+        .map(str::to_owned)
+        .to_vec();
     let peers = Engine::ALL.iter().zip(&figures.peer_versions);
     head.extend(
         peers
@@ -64,16 +66,16 @@ fn beside_peers(page: &mut Page, figures: &Figures) {
     let row = |answers: &Answers| {
         let ratio = |peer: &Timed| answers.tidings.median_ms() / peer.median_ms();
         let mut row = first_cells(answers);
-        row.extend(answers.peers.iter().map(|peer| count(peer.median_ms())));
-        row.extend(
-            answers
-                .peers
-                .iter()
-                .map(|peer| format!("{:.3}", ratio(peer))),
-        );
-        let (engine, most) = answers.question.goal;
-        let peer = answers.peers.get(engine as usize);
-        row.extend(peer.map(|peer| goal(ratio(peer), most, &format!("× {engine:?}"))));
+        let cells = |cell: &dyn Fn(&Timed) -> String| {
+            let peers = answers.peers.iter();
+            peers
+                .map(|peer| peer.as_ref().map(cell).unwrap_or_default())
+                .collect::<Vec<_>>()
+        };
+        row.extend(cells(&|peer| count(peer.median_ms())));
+        row.extend(cells(&|peer| format!("{:.3}", ratio(peer))));
+        let clickhouse = answers.peers.first().and_then(Option::as_ref);
+        row.extend(clickhouse.map(|peer| goal(ratio(peer), answers.question.goal, "× ClickHouse")));
         row
     };
     table(page, &head, figures.answers.iter().map(row).collect());
@@ -82,7 +84,15 @@ fn beside_peers(page: &mut Page, figures: &Figures) {
 fn beside_first(page: &mut Page, figures: &Figures, first: &Figures) {
     let growth = figures.events as f64 / first.events as f64;
     let ratio_title = format!("÷ {} events", count(first.events as f64));
-    let head = ["question", "rows", "tidings", &ratio_title, "goal"].map(str::to_owned);
+    let head = [
+        "question",
+        "rows",
+        "first time",
+        "tidings",
+        &ratio_title,
+        "goal",
+    ]
+    .map(str::to_owned);
     let row = |(answers, before): (&Answers, &Answers)| {
         let ratio = answers.tidings.median_ms() / before.tidings.median_ms();
         let most = (answers.question.slowdown_max(growth) * 10.0).round() / 10.0;
@@ -153,8 +163,9 @@ fn costs(page: &mut Page, figures: &Figures) {
 
 fn first_cells(answers: &Answers) -> Vec<String> {
     vec![
-        answers.question.name.to_owned(),
+        answers.question.name.clone(),
         answers.tidings.rows.len().to_string(),
+        count(answers.tidings.first_cpu_ms),
         count(answers.tidings.median_ms()),
     ]
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use anyhow::{Context, Result};
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 /// Only the first events are surveyed, so that a longer history gets questions of the same kind.
@@ -19,11 +20,14 @@ const FILTER_MATCHES: usize = 6;
 pub struct Subjects {
     /// The rarest key with [`NEWEST`] events, or else the most frequent one.
     pub rare_key: String,
+    pub busiest_key: String,
     pub allocation: String,
     /// A job with a few failed allocations.
     pub failing_job: String,
     /// Only a few allocations were placed within this time.
     pub allocation_time_max: u64,
+    /// The latest `Time`, in seconds since 1970.
+    pub last_second: i64,
 }
 
 #[derive(Default)]
@@ -34,6 +38,7 @@ pub struct Survey {
     failures_by_job: HashMap<String, usize>,
     /// The shortest ones, ascending.
     allocation_times: Vec<u64>,
+    last_second: i64,
 }
 
 /// An event, or a transaction with `Events`.
@@ -43,6 +48,7 @@ struct Line {
     events: Vec<Line>,
     key: String,
     filter_keys: Option<Vec<String>>,
+    time: String,
     payload: Option<Payload>,
 }
 
@@ -85,6 +91,9 @@ impl Survey {
                 .for_each(|event| self.add_line(event));
         }
         self.events += 1;
+        // The server gives an event without a time the present one.
+        let time = line.time.parse().unwrap_or_else(|_| Timestamp::now());
+        self.last_second = self.last_second.max(time.as_second());
         if let Some(allocation) = line.payload.and_then(|payload| payload.allocation) {
             self.allocations.insert(line.key.clone());
             if allocation.client_status == "failed" {
@@ -114,6 +123,10 @@ impl Survey {
         let keys = self.events_by_key.iter();
         let (rare_key, _) =
             keys.min_by_key(|(key, count)| (**count < NEWEST, count.abs_diff(NEWEST), *key))?;
+        let (busiest_key, _) = self
+            .events_by_key
+            .iter()
+            .max_by_key(|(key, count)| (**count, *key))?;
         let events = |key: &String| self.events_by_key.get(key).copied().unwrap_or_default();
         let allocations = self.allocations.iter();
         let allocation = allocations.min_by_key(|key| events(key).abs_diff(ALLOCATION_EVENTS))?;
@@ -121,6 +134,8 @@ impl Survey {
         let (job, _) = jobs.min_by_key(|(job, count)| (count.abs_diff(FILTER_MATCHES), *job))?;
         Some(Subjects {
             rare_key: rare_key.clone(),
+            busiest_key: busiest_key.clone(),
+            last_second: self.last_second,
             allocation: allocation.clone(),
             failing_job: job.clone(),
             allocation_time_max: *self.allocation_times.last()?,
@@ -136,12 +151,16 @@ mod tests {
     fn subjects_are_selected_from_events_and_transactions() {
         let mut survey = Survey::default();
         for (key, events) in [("too-rare", 99), ("rare", 105), ("busy", 300)] {
-            (0..events).for_each(|_| survey.add(&format!(r#"{{"Key":"{key}","Payload":{{}}}}"#)));
+            (0..events).for_each(|_| {
+                survey.add(&format!(
+                    r#"{{"Key":"{key}","Time":"1970-01-01T00:00:07Z","Payload":{{}}}}"#
+                ))
+            });
         }
         assert!(survey.subjects().is_err());
         for (key, job, events) in [("a", "once", 1), ("b", "often", 4), ("c", "often", 3)] {
             let event = format!(
-                r#"{{"Key":"{key}","Payload":{{"Allocation":{{"JobID":"{job}","ClientStatus":"failed","Metrics":{{"AllocationTime":{events}}}}}}}}}"#
+                r#"{{"Key":"{key}","Time":"1970-01-01T00:01:00Z","Payload":{{"Allocation":{{"JobID":"{job}","ClientStatus":"failed","Metrics":{{"AllocationTime":{events}}}}}}}}}"#
             );
             survey.add(&format!(
                 r#"{{"Events":[{}]}}"#,
@@ -150,6 +169,8 @@ mod tests {
         }
         let expected = Subjects {
             rare_key: "rare".to_owned(),
+            busiest_key: "busy".to_owned(),
+            last_second: 60,
             allocation: "b".to_owned(),
             failing_job: "often".to_owned(),
             allocation_time_max: 4,

@@ -21,6 +21,9 @@ pub struct Timed {
     pub rows: Vec<String>,
     /// For each round, the CPU time of one answer.
     pub cpu_ms: Vec<f64>,
+    /// The CPU time of the answer before the rounds, in the kernel's steps of 10 ms. Only tidings has it.
+    #[serde(default)]
+    pub first_cpu_ms: f64,
 }
 
 impl Timed {
@@ -53,6 +56,7 @@ mod tests {
         let answer = |rows: &str| Timed {
             rows: rows.split(' ').map(str::to_owned).collect(),
             cpu_ms: Vec::new(),
+            first_cpu_ms: 0.0,
         };
         assert_eq!(answer("1 2").difference(&answer("2 1")), None);
         for other in ["1", "1 3", "1 2 2"] {
