@@ -50,8 +50,8 @@ pub struct Options {
     #[arg(long, value_enum, default_value_t = Output::Text)]
     pub output: Output,
 
-    /// Run only these workloads: publish, fanout, latency, replay, memory, filtered; for clusters publish, failover,
-    /// catch-up, relay
+    /// Run only these workloads: realistic, publish, fanout, latency, replay, memory, filtered; for clusters realistic,
+    /// publish, failover, catch-up, relay
     #[arg(long, value_delimiter = ',', value_enum, value_name = "WORKLOAD")]
     only: Vec<Workload>,
 
@@ -67,6 +67,10 @@ pub struct Options {
     /// Seconds of each publish measurement; a long one leaves time to profile the servers [default: 5]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=3_600))]
     pub seconds: Option<u64>,
+
+    /// Events of the workload realistic, as lines for POST /v1/events [default: invented ones]
+    #[arg(long, value_name = "FILE")]
+    pub events_file: Option<PathBuf>,
 
     /// Fail if a server is missing, instead of installing it
     #[arg(long)]
@@ -256,6 +260,9 @@ mod tests {
         );
         let only = Arguments::parse_from(["bench", "--only", "failover"]).options;
         let error = only.chosen_workloads(Deployment::Single).unwrap_err();
-        assert!(error.to_string().contains("choose from publish"), "{error}");
+        assert!(
+            error.to_string().contains("choose from realistic"),
+            "{error}"
+        );
     }
 }

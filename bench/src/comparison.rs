@@ -19,7 +19,7 @@ use crate::scale::Scale;
 use crate::system::System;
 use crate::systems::RunningSystem;
 use crate::workload::Workload;
-use crate::workloads;
+use crate::workloads::{self, RealisticEvents};
 
 /// Open files that a full run needs: a socket for each subscriber, with room to spare.
 const OPEN_FILES_MIN: u64 = 8_192;
@@ -43,6 +43,15 @@ pub fn run(options: &Options, deployment: Deployment, frames: Option<u64>) -> Re
     let workloads = options.chosen_workloads(deployment)?;
     let rounds = usize::from(options.run.rounds());
     let scale = scale(options, frames)?;
+    let events = (workloads.contains(&Workload::Realistic))
+        .then(|| RealisticEvents::load(options.events_file.as_deref(), scale.realistic_events))
+        .transpose()?;
+    if let Some(events) = &events {
+        eprintln!(
+            "realistic events have {} bytes on average",
+            events.average_bytes()
+        );
+    }
     let programs = Programs::find(
         &systems,
         &Search {
@@ -96,7 +105,15 @@ pub fn run(options: &Options, deployment: Deployment, frames: Option<u64>) -> Re
                     memory::warm_up();
                     let start =
                         || RunningSystem::start(system, deployment, &programs, &folder, line_bytes);
-                    if let Err(error) = measure(*workload, system, start, &scale, &mut results) {
+                    let measured = measure(
+                        *workload,
+                        system,
+                        start,
+                        &scale,
+                        events.as_ref(),
+                        &mut results,
+                    );
+                    if let Err(error) = measured {
                         let reason = format!("{error:#}");
                         eprintln!("    failed: {reason}");
                         results.failures.push(Failure {
@@ -118,13 +135,20 @@ fn measure(
     system: System,
     start: impl FnOnce() -> Result<RunningSystem>,
     scale: &Scale,
+    events: Option<&RealisticEvents>,
     results: &mut Results,
 ) -> Result<()> {
     let mut running = start()?;
-    workloads::run(workload, &mut running, scale, &mut |case, measurement| {
-        eprintln!("    {case}: {}", summary(&measurement));
-        results.add(workload, case, system, measurement);
-    })
+    workloads::run(
+        workload,
+        &mut running,
+        scale,
+        events,
+        &mut |case, measurement| {
+            eprintln!("    {case}: {}", summary(&measurement));
+            results.add(workload, case, system, measurement);
+        },
+    )
     .map_err(|error| anyhow::anyhow!("{error:#}{}", running.exit_report()))
 }
 

@@ -62,6 +62,7 @@ impl Deployment {
     pub fn workloads(self) -> &'static [Workload] {
         match self {
             Self::Single => &[
+                Workload::Realistic,
                 Workload::Publish,
                 Workload::Fanout,
                 Workload::Latency,
@@ -70,6 +71,7 @@ impl Deployment {
                 Workload::Filtered,
             ],
             Self::Cluster { .. } => &[
+                Workload::Realistic,
                 Workload::Publish,
                 Workload::Failover,
                 Workload::CatchUp,
@@ -110,7 +112,7 @@ impl Deployment {
                 workload,
                 Workload::Publish | Workload::Fanout | Workload::Memory
             ),
-            Workload::Publish => !system.is_bare(),
+            Workload::Realistic | Workload::Publish => !system.is_bare(),
             // If each event is flushed on its own, publishing limits the fan-out.
             Workload::Fanout => system != System::NatsAlways,
             Workload::Latency => system != System::BareFrame,

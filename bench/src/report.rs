@@ -61,7 +61,7 @@ fn machine_section(page: &mut Page, results: &Results) {
     ));
     let versions: Vec<&str> = results.versions.values().map(String::as_str).collect();
     page.line(&format!(
-        "Payloads are JSON objects of {} bytes in total; medians of {} round(s){}. {}.",
+        "Except in realistic events, payloads are JSON objects of {} bytes in total; medians of {} round(s){}. {}.",
         results.payload_bytes,
         results.rounds,
         if results.quick {
@@ -111,9 +111,10 @@ fn workload_table(page: &mut Page, results: &Results, workload: Workload) {
     }
     page.heading(title(workload));
     let main = main_number(workload);
+    let shows_storage = matches!(workload, Workload::Realistic | Workload::Publish);
     let mut head = vec![String::new()];
     head.extend(cases.iter().map(|case| (*case).to_owned()));
-    if workload == Workload::Publish {
+    if shows_storage {
         head.push("stored when acknowledged".to_owned());
     }
     // The columns of this workload measure servers and relays, so a ratio would compare different things.
@@ -142,7 +143,7 @@ fn workload_table(page: &mut Page, results: &Results, workload: Workload) {
                 .cell(workload, case, system)
                 .map_or_else(|| "–".to_owned(), |cell| cell_text(workload, cell))
         }));
-        if workload == Workload::Publish {
+        if shows_storage {
             row.push(results.deployment.acknowledgement(system).to_owned());
         }
         if let Some(ours) = ours {
@@ -249,6 +250,9 @@ fn notes_section(page: &mut Page, results: &Results) {
 
 fn title(workload: Workload) -> &'static str {
     match workload {
+        Workload::Realistic => {
+            "Acknowledged publish of realistic events, events/s (connections × in flight; server CPU µs an event)"
+        }
         Workload::Publish => {
             "Acknowledged publish, events/s (connections × in flight; server CPU µs an event)"
         }

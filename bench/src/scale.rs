@@ -13,6 +13,8 @@ pub struct Scale {
     pub warm_up: Duration,
     /// Length of a publish measurement.
     pub publish: Duration,
+    /// Number of realistic events, after which the publishers send the first one again.
+    pub realistic_events: usize,
     /// How long fan-out publishes. The deliveries end later.
     pub fanout: Duration,
     /// How long events are published at a steady rate.
@@ -41,6 +43,8 @@ impl Scale {
         Self {
             warm_up: Duration::from_secs(1),
             publish: Duration::from_secs(5),
+            // More than a segment of the history has, so no compressor sees an event twice.
+            realistic_events: 150_000,
             fanout: Duration::from_secs(2),
             latency: Duration::from_secs(4),
             replay_events: 1_000_000,
@@ -59,6 +63,7 @@ impl Scale {
         Self {
             warm_up: Duration::from_millis(100),
             publish: Duration::from_millis(400),
+            realistic_events: 1_000,
             fanout: Duration::from_millis(300),
             latency: Duration::from_millis(1_000),
             replay_events: 100_000,

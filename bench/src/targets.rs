@@ -16,9 +16,10 @@ use crate::workloads::{ADDED_CASES, SHARED_CASE};
 const ALTERNATIVES: [System; 3] = [System::Nats, System::RedisAlways, System::Etcd];
 
 const PUBLISH_REDIS_RATIO_MIN: f64 = 1.5;
+const PUBLISH_RANDOM_REDIS_RATIO_MIN: f64 = 1.3;
 /// Cases with one event in flight on each connection: the least rate and the most CPU time, as ratios to Redis.
 const PUBLISH_ONE_BY_ONE_RATIOS: [(&str, f64, f64); 2] =
-    [("16 × 1", 1.2, 1.2), ("1 × 1", 1.0, 1.5)];
+    [("16 × 1", 1.5, 1.2), ("1 × 1", 1.1, 1.5)];
 const PUBLISH_ETCD_RATIO_MIN: f64 = 10.0;
 const PUBLISH_TLS_CPU_RATIO_MAX: f64 = 1.3;
 const FANOUT_RATIO_MIN: f64 = 2.5;
@@ -116,7 +117,11 @@ fn case_targets(results: &Results, workload: Workload, case: &str) -> Vec<Target
         Target::new(what, unit, bound, ours(number))
     };
     let cpu: fn(&Measurement) -> Option<f64> = |measurement| measurement.cpu_us;
+    let ratio_to_redis = |least| ratio_to("redis-always", least, rate(System::RedisAlways));
     match workload {
+        Workload::Realistic if !results.deployment.is_cluster() => {
+            vec![ratio_to_redis(PUBLISH_REDIS_RATIO_MIN)]
+        }
         Workload::Publish if results.deployment.is_cluster() && case == "16 × 64" => {
             vec![
                 ratio_to("etcd", CLUSTER_PUBLISH_ETCD_RATIO_MIN, rate(System::Etcd)),
@@ -124,11 +129,7 @@ fn case_targets(results: &Results, workload: Workload, case: &str) -> Vec<Target
             ]
         }
         Workload::Publish if case == "16 × 64" => vec![
-            ratio_to(
-                "redis-always",
-                PUBLISH_REDIS_RATIO_MIN,
-                rate(System::RedisAlways),
-            ),
+            ratio_to_redis(PUBLISH_REDIS_RATIO_MIN),
             ratio_to("etcd", PUBLISH_ETCD_RATIO_MIN, rate(System::Etcd)),
             Target::new(
                 format!("server CPU of {workload} {case} over HTTPS ÷ over HTTP"),
@@ -140,13 +141,18 @@ fn case_targets(results: &Results, workload: Workload, case: &str) -> Vec<Target
                 ),
             ),
         ],
+        Workload::Publish
+            if !results.deployment.is_cluster() && case.ends_with("random payloads") =>
+        {
+            vec![ratio_to_redis(PUBLISH_RANDOM_REDIS_RATIO_MIN)]
+        }
         Workload::Publish if !results.deployment.is_cluster() => PUBLISH_ONE_BY_ONE_RATIOS
             .into_iter()
             .filter(|(name, ..)| *name == case)
             .flat_map(|(_, rate_min, cpu_max)| {
                 let redis_cpu = results.median(workload, case, System::RedisAlways, cpu);
                 [
-                    ratio_to("redis-always", rate_min, rate(System::RedisAlways)),
+                    ratio_to_redis(rate_min),
                     Target::new(
                         format!("server CPU of {workload} {case} ÷ redis-always"),
                         " ×",
@@ -211,7 +217,7 @@ fn case_targets(results: &Results, workload: Workload, case: &str) -> Vec<Target
             Bound::AtMost(RELAY_STREAMS_MAX),
             ours(|measurement| measurement.streams),
         )],
-        Workload::Publish | Workload::Fanout | Workload::Relay => Vec::new(),
+        Workload::Realistic | Workload::Publish | Workload::Fanout | Workload::Relay => Vec::new(),
     }
 }
 

@@ -9,7 +9,9 @@ use serde::Serialize;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Workload {
-    /// Acknowledged publishing.
+    /// Acknowledged publishing of the events of a cluster.
+    Realistic,
+    /// Acknowledged publishing of small events.
     Publish,
     /// One publisher, many subscribers to everything.
     Fanout,

@@ -1,6 +1,6 @@
 //! The interface of a connection to any system, without I/O.
 
-use crate::payload::{Deliveries, PAYLOAD_BYTES};
+use crate::payload::Deliveries;
 use crate::protocol::ProtocolError;
 
 /// The layout of events, for systems with more than one.
@@ -34,7 +34,12 @@ pub trait Publisher {
     fn is_ready(&self) -> bool;
 
     /// Encodes an event. It may stay buffered until `flush`.
-    fn publish(&mut self, key: u64, payload: &[u8; PAYLOAD_BYTES], out: &mut Vec<u8>);
+    fn publish(&mut self, key: u64, payload: &[u8], out: &mut Vec<u8>);
+
+    /// Encodes an event that is complete JSON for tidings. Other systems store the same bytes as their payload.
+    fn publish_event(&mut self, key: u64, event: &[u8], out: &mut Vec<u8>) {
+        self.publish(key, event, out);
+    }
 
     /// Appends all buffered events to `out`.
     fn flush(&mut self, out: &mut Vec<u8>);

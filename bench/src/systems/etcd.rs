@@ -11,7 +11,7 @@ use std::path::Path;
 use anyhow::{Result, bail};
 
 use super::connection::{Layout, Publisher, Subscriber, key_name};
-use crate::payload::{Deliveries, PAYLOAD_BYTES};
+use crate::payload::Deliveries;
 use crate::process::{START_LIMIT, Server, free_address};
 use crate::protocol::{
     Field, Fields, GrpcMessages, Http2, Http2Event, ProtocolError, put_bytes, put_varint,
@@ -239,7 +239,7 @@ impl Publisher for EtcdPublisher {
         true
     }
 
-    fn publish(&mut self, key: u64, payload: &[u8; PAYLOAD_BYTES], out: &mut Vec<u8>) {
+    fn publish(&mut self, key: u64, payload: &[u8], out: &mut Vec<u8>) {
         self.message.clear();
         if !self.transactions {
             put_bytes(

@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 
 use super::connection::{Publisher, Start, Subscriber, key_name};
-use crate::payload::{Deliveries, PAYLOAD_BYTES};
+use crate::payload::Deliveries;
 use crate::process::{Server, free_address};
 use crate::protocol::{ProtocolError, decimal};
 
@@ -230,11 +230,12 @@ impl Publisher for NatsPublisher {
         self.ready
     }
 
-    fn publish(&mut self, key: u64, payload: &[u8; PAYLOAD_BYTES], out: &mut Vec<u8>) {
+    fn publish(&mut self, key: u64, payload: &[u8], out: &mut Vec<u8>) {
         write!(
             out,
-            "PUB {SUBJECT}.k{key:04} {} {PAYLOAD_BYTES}\r\n",
-            self.reply
+            "PUB {SUBJECT}.k{key:04} {} {}\r\n",
+            self.reply,
+            payload.len()
         )
         .expect("writing to a Vec cannot fail");
         out.extend_from_slice(payload);

@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::Result;
 
 use super::connection::{Layout, Publisher, Start, Subscriber, key_name};
-use crate::payload::{Deliveries, PAYLOAD_BYTES};
+use crate::payload::Deliveries;
 use crate::process::{Server, free_address};
 use crate::protocol::{ProtocolError, Resp, command, read_element};
 
@@ -72,7 +72,7 @@ impl Publisher for RedisPublisher {
         true
     }
 
-    fn publish(&mut self, key: u64, payload: &[u8; PAYLOAD_BYTES], out: &mut Vec<u8>) {
+    fn publish(&mut self, key: u64, payload: &[u8], out: &mut Vec<u8>) {
         match self.layout {
             Layout::ByKey => {
                 let stream = stream_of(key);

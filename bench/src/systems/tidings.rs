@@ -63,7 +63,7 @@ impl Publisher for TidingsPublisher {
         true
     }
 
-    fn publish(&mut self, key: u64, payload: &[u8; PAYLOAD_BYTES], _out: &mut Vec<u8>) {
+    fn publish(&mut self, key: u64, payload: &[u8], _out: &mut Vec<u8>) {
         write!(
             self.group,
             r#"{{"Topic":"Bench","Type":"Published","Key":"k{key:04}","Payload":"#
@@ -71,6 +71,11 @@ impl Publisher for TidingsPublisher {
         .expect("writing to a Vec cannot fail");
         self.group.extend_from_slice(payload);
         self.group.extend_from_slice(b"}\n");
+    }
+
+    fn publish_event(&mut self, _key: u64, event: &[u8], _out: &mut Vec<u8>) {
+        self.group.extend_from_slice(event);
+        self.group.push(b'\n');
     }
 
     fn flush(&mut self, out: &mut Vec<u8>) {

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 
+use super::realistic_events::RealisticEvents;
 use crate::event_loop::{EventLoop, Handler};
 use crate::machine::own_core::OwnCore;
 use crate::measurement::Measurement;
@@ -79,6 +80,8 @@ pub struct LoadGenerator<'a> {
     event_loop: EventLoop,
     endpoints: Endpoints,
     payload: Payload,
+    /// Published instead of the payload, if set.
+    events: Option<&'a RealisticEvents>,
     next_sequence: u64,
     _core: OwnCore,
 }
@@ -92,6 +95,7 @@ impl<'a> LoadGenerator<'a> {
             event_loop: EventLoop::new()?,
             endpoints: Endpoints::default(),
             payload: Payload::new(),
+            events: None,
             next_sequence: 0,
             _core: OwnCore::take(),
         })
@@ -105,6 +109,11 @@ impl<'a> LoadGenerator<'a> {
     /// Publishes payloads with random content from now on.
     pub fn randomize_payloads(&mut self) {
         self.payload.randomize();
+    }
+
+    /// Publishes these events from now on. Subscribers cannot check them.
+    pub fn use_events(&mut self, events: &'a RealisticEvents) {
+        self.events = Some(events);
     }
 
     /// Opens `count` connections that publish.
@@ -238,8 +247,11 @@ impl<'a> LoadGenerator<'a> {
         let now = now_ns();
         for number in 0..count {
             let sequence = first.wrapping_add(number);
-            let payload = self.payload.stamp(sequence, now);
-            slot.codec.publish(key(sequence), payload, out);
+            let (codec, key) = (&mut slot.codec, key(sequence));
+            match self.events {
+                Some(events) => codec.publish_event(key, events.get(sequence), out),
+                None => codec.publish(key, self.payload.stamp(sequence, now), out),
+            }
         }
         slot.codec.flush(out);
         slot.sent += count;

@@ -9,10 +9,11 @@ mod latency;
 mod load_generator;
 mod memory;
 mod publish;
+mod realistic_events;
 mod relay;
 mod replay;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 
 use crate::measurement::Measurement;
 use crate::scale::Scale;
@@ -20,6 +21,7 @@ use crate::systems::{self, Layout, RunningSystem};
 use crate::workload::Workload;
 use load_generator::LoadGenerator;
 
+pub use realistic_events::RealisticEvents;
 pub use relay::{ADDED_CASES, SHARED_CASE};
 
 /// Measures all cases of `workload`, and passes each result to `record`.
@@ -31,9 +33,14 @@ pub fn run(
     workload: Workload,
     running: &mut RunningSystem,
     scale: &Scale,
+    events: Option<&RealisticEvents>,
     record: &mut dyn FnMut(String, Measurement),
 ) -> Result<()> {
     match workload {
+        Workload::Realistic => {
+            let events = events.context("no realistic events were loaded")?;
+            publish::run_realistic(running, scale, events, record)
+        }
         Workload::Publish => publish::run(running, scale, record),
         Workload::Fanout => fanout::run(running, scale, record),
         Workload::Latency => latency::run(running, scale, record),

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail, ensure};
 
 use super::load_generator::{DRAIN_LIMIT, LoadGenerator};
+use super::realistic_events::RealisticEvents;
 use crate::agent::AgentStatus;
 use crate::measurement::Measurement;
 use crate::payload::now_ns;
@@ -44,6 +45,21 @@ pub fn run(
             ", by all servers",
         )?;
     }
+    Ok(())
+}
+
+/// Publishes realistic events to the leader, with many of them in flight.
+pub fn run_realistic(
+    running: &RunningSystem,
+    scale: &Scale,
+    events: &RealisticEvents,
+    record: &mut dyn FnMut(String, Measurement),
+) -> Result<()> {
+    let mut generator = LoadGenerator::new(running)?;
+    generator.use_events(events);
+    let ((connections, in_flight), leader) = (CASES[0], [running.address()]);
+    let measurement = measure(generator, &leader, scale, connections, in_flight)?;
+    record(format!("{connections} × {in_flight}"), measurement);
     Ok(())
 }
 
