@@ -22,6 +22,18 @@
 //! - `demo`: writes invented events to a new timeline.
 //! - `released`: what data directories and servers of released versions need.
 //! - `subsystems`: everything that an agent starts, and the order in which it stops.
+//! - `incidents`: runs the steps of the tracker of incidents on the leader.
+//!
+//! Nomad's payloads and published ones pass the `PayloadEditor` of their `Stamper`, which hides credentials, when they
+//! become commands.
+//!
+//! # Invariants
+//!
+//! - The record `incident-tracking` exists before the first incident. It keeps servers of earlier versions out of the
+//!   cluster, and shows all servers whether the incidents are current.
+//! - The key of the digests and the default of `hide.credentials` are records, so neither changes with the leader. No
+//!   follower starts before they exist.
+//! - Without `[hide.sources.published]`, no published payload is searched.
 
 mod agent;
 mod archive;

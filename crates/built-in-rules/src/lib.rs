@@ -6,6 +6,11 @@
 //!
 //! An edit of a rule recompiles every crate that depends on this one. So only the agent and the command line do, and they
 //! hand the rules to the others. The tests of other crates get them from `tidings-fixtures`.
+//!
+//! # Invariants
+//!
+//! - Only `agent` and `tidings` depend on this crate in the workspace. For other programs, a default feature of `event`
+//!   and `client` adds it, because the released methods `Event::summary` and `DescribedEvent::describe` take no rules.
 
 mod generated;
 

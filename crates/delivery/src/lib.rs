@@ -19,6 +19,28 @@
 //! position on the timeline and a timer, nothing else.
 //!
 //! To add a format, see `formats`; to add a sink, see `sinks`.
+//!
+//! Delivery has its own threads, so that it does not delay publishers. A sink knows nothing of order, retries or
+//! progress. For incidents, `SlackThreadSink` replies to the first message of each, and `Repeater` sends the open ones
+//! to Alertmanager again. The sinks for NATS and Kafka need the default feature `brokers`, which the simulation leaves
+//! out.
+//!
+//! # Invariants
+//!
+//! - A lane does not advance past an event before the sink accepted it, or a dead letter records it.
+//! - A lane checks for erasures before each request, and reads its events again if one has touched them.
+//! - A lane records the thread of an incident before it advances past the event. Without that record, it posts a
+//!   complete message.
+//! - A lane repeats an open incident only after it has delivered the latest event of that incident, so a repeat never
+//!   overtakes an event.
+//! - A failing webhook needs memory for its position and a timer only, and delays no other.
+//! - No lane runs while the webhook's `Owner` has no access, so its position is kept.
+//! - Events about webhooks repeat nothing that a receiver, a program or a template has returned, because that can quote
+//!   an event.
+//! - The checks that reject an unusable template or filter run only when a user changes it, so stored webhooks keep
+//!   running.
+//! - `AllowedNetworks` checks the address of every connection, or the target of every request to a proxy, and
+//!   `AllowedPaths` every program and file.
 
 // Some helpers serve only the sinks for NATS and Kafka.
 #![cfg_attr(not(feature = "brokers"), allow(dead_code))]

@@ -5,6 +5,11 @@
 //! - A [`Generator`] yields the requests of one team of a large cluster, for `cargo xtask day` and `cargo xtask bench
 //!   history`, and for each event a [`Fact`], which describes its subject.
 //! - A [`LargeCluster`] has thousands of workloads of Kubernetes, for `cargo xtask bench causes`.
+//!
+//! # Invariants
+//!
+//! - The demo writes only to a new timeline that has no archive, and that no other agent shares.
+//! - The generated `Id` of a demo's event has the event's past time, so `at` works as if it had arrived then.
 
 mod demo;
 mod fact;

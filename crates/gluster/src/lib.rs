@@ -14,6 +14,12 @@
 //! - [`webhook_token()`] signs requests to webhooks.
 //!
 //! This crate does not depend on the timeline, on clusters of servers or on HTTP.
+//!
+//! `src/catalog.toml` is the source of the catalog.
+//!
+//! # Invariants
+//!
+//! - A message is byte for byte what `glustereventsd` posts.
 
 mod attributes;
 mod catalog;

@@ -19,6 +19,19 @@
 //!
 //! `tests/conformance/watch_source.rs` is a small, complete source, and `tests/conformance/suite.rs` has the scenarios
 //! that every source must pass.
+//!
+//! # Invariants
+//!
+//! - One log entry contains events and the cursor after them, so the next leader continues exactly there.
+//! - Commands carry the version of the cursor's record (`CommandGroup::fenced`). Once another follower has written it,
+//!   late commands of the previous one are rejected.
+//! - A suspected gap is stored in the cursor's record. The log entry that has the event about the gap also removes it
+//!   from that record, so each gap is reported once.
+//! - An object counts as deleted only if a complete list covers its namespace. Pages of a list are stored at once, but
+//!   delete nothing.
+//! - A source with opaque versions closes the watch of a kind while it lists that kind.
+//! - A bookmark is stored in the same log entry as the change before it.
+//! - If `refine` splits a change into several events, one log entry has all of them.
 
 mod change;
 mod config;

@@ -7,6 +7,11 @@
 //! agent's HTTP API; the verbs in `serf` use its Serf RPC, and `emit` its Unix socket. `archive`, `rebuild`, `tls`, `verify`,
 //! `server recover` and `snapshot inspect` can work on files alone. If started as `serf` or `gluster-eventsapi`, the program behaves like
 //! the original command of that name.
+//!
+//! # Invariants
+//!
+//! - `--output json` prints the JSON that the agent sent, with fields that this version does not know. The exceptions
+//!   are `server` and `snapshot restore`, which print the client's structs.
 
 mod access;
 mod agents;

@@ -4,6 +4,8 @@
 //!
 //! The default feature `built-in-rules` adds `Event::summary` and `Event::describe`. Without it, the crate compiles neither
 //! the rules nor their language.
+//!
+//! The crate keeps the path `crates/core/event`, because released programs name it.
 
 mod event;
 #[cfg(feature = "built-in-rules")]

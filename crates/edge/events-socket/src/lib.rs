@@ -6,6 +6,11 @@
 //! ```
 //!
 //! Each line gets a one-line response, in order. `docs/guides/events-socket.md` describes the protocol.
+//!
+//! # Invariants
+//!
+//! - The response is `ok` only when the event is on a disk. While too many events are unanswered, the connection is not
+//!   read.
 
 mod config;
 mod connection;

@@ -12,6 +12,13 @@
 //! ```
 //!
 //! `tidings-api` serves the same HTTP API for a relay as for a server.
+//!
+//! # Invariants
+//!
+//! - A subscription is a position in a shared ring. If the ring has evicted frames that it needs, it catches up over
+//!   its own stream from a server.
+//! - A ring drops its frames when a heartbeat has another `ErasureVersion`. No frame after that heartbeat has the
+//!   erased bytes.
 
 mod config;
 mod failure;

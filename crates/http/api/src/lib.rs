@@ -19,6 +19,33 @@
 //!
 //! The body of a stream polls its subscription directly. So the API fetches no events before the client reads, and
 //! sends the bytes that all subscribers of the broker share.
+//!
+//! # Invariants
+//!
+//! - A module uses only lower layers. A test checks that.
+//! - A route without a declared action is denied.
+//! - The text of an erasure exists only in the body of its requests. No error quotes that body, and a relay forwards it
+//!   without storing it.
+//! - Handlers get the `Caller`, and limit events to those that it may see. If a handler forgets that, the router sends
+//!   no response.
+//! - All requests with one token share one `Identity`, and end when it is revoked (`server/revocation.rs`). A change
+//!   that was submitted is never answered with 403.
+//! - Before a server rejects a token that a newer state might accept, it asks the leader to confirm that its own state
+//!   is current (`access/denial_check.rs`).
+//! - A credential that cannot be checked gets 503, never 403. Only issuers whose grants match a token can delay its
+//!   request (`jwt_callers`).
+//! - A server stores nothing about a sign-in (`docs/operating/sign-in.md`) and sets no cookie, so each step can go to
+//!   another agent. No response or log has the client's secret.
+//! - Memory is reserved before a body is decompressed, decoded, validated or mapped, from one budget for all ports, the
+//!   local socket and the spool of inboxes (`app/request_memory.rs`). One request at a time may exceed the budget, so
+//!   every acknowledged delivery can be stored.
+//! - A name such as `deployment/web` can be read in several ways. An object with exactly that topic and key has
+//!   priority (`resources/history/object_parameter.rs`).
+//! - Every chunk of a stream ends with a whole line.
+//! - `endless_response` sends event streams without the HTTP library, whose buffers would be four fifths of an idle
+//!   subscriber's memory.
+//! - For a client that does not read, the server holds at most the part that it is sending and the next one. It closes
+//!   the connection after `http.write_stall`, and counts it.
 
 #[cfg(test)]
 extern crate self as tidings_api;

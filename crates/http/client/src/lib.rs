@@ -24,6 +24,15 @@
 //! leader.
 //!
 //! Addresses can begin with `https://`. [`TlsConfig`] has the CA certificates to trust, and the client's certificate.
+//!
+//! Typed methods return `Received<T>`, which also keeps the JSON that the server sent.
+//!
+//! # Invariants
+//!
+//! - An `EventStream` neither loses nor repeats a frame across reconnects and servers, or it reports a gap or a reset.
+//! - The programs in `tests/released/` compile unchanged: a public type gets no further field or variant unless it is
+//!   `non_exhaustive`. Types that are public only through `api_types` are exempt, and grow with the API.
+//! - A request that must not run twice goes to another server only if the previous one certainly did not execute it.
 
 mod backoff;
 mod cluster;

@@ -10,6 +10,13 @@
 //!
 //! The crate has no transport and no state. A tool learns everything from `GET` requests through [`Api`], so it cannot
 //! change anything, and it sees what the caller's token may see.
+//!
+//! # Invariants
+//!
+//! - A tool learns everything from `GET` requests with the caller's token. So it changes nothing, and has no access
+//!   rules of its own.
+//! - Text from the API reaches an answer only inside its block of data. The methods of `Answer` that write outside of
+//!   it accept only fixed texts and numbers.
 
 mod answer;
 mod api;

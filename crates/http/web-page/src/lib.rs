@@ -6,6 +6,22 @@
 //!
 //! The built files are committed, so that building the binary does not need Node.js. `npm run check` in `web/` verifies
 //! that they match the source. The page contains no secrets and no data, and uses the HTTP API like any other client.
+//!
+//! `web/src` has a folder for each view or part of one, with its styles. All colours are variables in
+//! `style/tokens.css`.
+//!
+//! # Invariants
+//!
+//! - The page sends requests to the public API only, and to no other host.
+//! - The page renews a sign-in, or reloads for a proxy, at most once without an accepted request in between
+//!   (`access/`).
+//! - The chart and the facets show exact counts of the server, never samples. After its first count, the chart requests
+//!   only new frames.
+//! - The page stays under 150 kB, compressed; `npm run check` verifies it.
+//! - Only the server evaluates searches and derives sentences, severities, nodes, states, health, relations, changes,
+//!   causes, incidents and the steps of rollouts. The page knows no source.
+//! - Text of events never becomes markup. The content security policy enforces that as well.
+//! - `dist` is the result of `npm run build`; `npm run check` verifies it.
 
 use std::io::Write as _;
 use std::sync::LazyLock;

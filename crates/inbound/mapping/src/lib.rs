@@ -8,6 +8,16 @@
 //!
 //! The presets in `presets/` are files in the same language. [`decide`] turns the repeated notifications of an alert
 //! into one event when it fires and one when it resolves. Nothing here does I/O, reads a clock, or uses randomness.
+//!
+//! A mapping stores the sentence of an event in its payload, where the rules of the source `inbox` read it.
+//!
+//! # Invariants
+//!
+//! - A stored delivery can be mapped again with the same result.
+//! - Every step of an expression, and every byte that escaping adds, is charged to one budget for the body. So the
+//!   budget bounds the memory, which callers reserve first.
+//! - The timeline accepts every event that a mapping returns.
+//! - If a second resolution of the same firing has a later end than the first, it becomes an event too.
 
 mod allowance;
 mod alternatives;

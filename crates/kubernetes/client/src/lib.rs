@@ -13,6 +13,13 @@
 //! checks whether the files have changed, so tokens and certificates can rotate.
 //!
 //! The client does not reopen a watch or retry a failed request; the caller does.
+//!
+//! # Invariants
+//!
+//! - A truncated or foreign response is an error, never a shorter list.
+//! - `kube` never runs a program. The client runs exec plugins itself, with a time limit and without the agent's
+//!   secrets.
+//! - A client keeps its context, and reads its files again when they change.
 
 mod client;
 mod config;

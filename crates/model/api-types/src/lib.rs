@@ -7,6 +7,16 @@
 //!
 //! Clients work with older and newer servers: a response type ignores unknown fields, and has a default for each field
 //! that an older server does not send.
+//!
+//! Each section of `/v1/status` is a type in `status_sections.rs`. `typed_time/` reads times as people type them.
+//!
+//! # Invariants
+//!
+//! - A `Parameter` keeps its text, and the handler converts it when it needs the value. So a parameter without an
+//!   effect causes no error, and Nomad's routes report errors in Nomad's order.
+//! - `AgentStatus` decodes each section by itself, so a section that a later version changes affects no other.
+//! - Response types tolerate unknown fields and codes, and have defaults for fields that older servers do not send.
+//! - `Policy`, `Issuer`, `CounterDefinition` and `RegisteredType` are also stored formats.
 
 pub mod access;
 pub mod archive;

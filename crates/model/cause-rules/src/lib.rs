@@ -11,6 +11,13 @@
 //!
 //! The crate `tidings-causes` implements [`World`], and weighs the answers of all sources. This crate also has what
 //! several sources need: [`find_addresses`], and [`setting_effects`] for variables and configuration files.
+//!
+//! The implementations are `kubernetes/causes`, `nomad/causes` and a module of `gluster`. They are code instead of rule
+//! files, because they compare several objects, such as a network policy with the labels and ports of two workloads.
+//!
+//! # Invariants
+//!
+//! - `find_addresses` returns no user or password, because followers store its result for hidden values.
 
 mod address;
 mod edge;

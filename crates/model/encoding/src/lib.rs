@@ -18,6 +18,15 @@
 //! them without having any rules.
 //!
 //! Nothing here does I/O, reads a clock, or uses randomness.
+//!
+//! # Invariants
+//!
+//! - A frame has exactly one encoded form. `Index` comes first, so a line can be made of a number and encoded events
+//!   without parsing them.
+//! - A payload keeps its bytes, except white space between tokens.
+//! - No code uses a clock, randomness, I/O or the order of a `HashMap`. The `clippy.toml` in this folder enforces that.
+//!   The crates `expression`, `rules`, `filter`, `timeline`, `serf/gossip`, `serf/recorder` and `nomad/vector-config`
+//!   have the same rule.
 
 mod cloudevents;
 mod description;

@@ -11,6 +11,13 @@
 //! expression, which is read without a scope.
 //!
 //! Nothing here does I/O, reads a clock, or uses randomness.
+//!
+//! # Invariants
+//!
+//! - There is one evaluator, and every step of it is charged to a `Budget`. CEL's conformance cases check it;
+//!   `tests/conformance/differences.txt` lists those that do not pass, with the reasons.
+//! - A stored filter or mapping gives the same results in later versions. The two differ only in their `Reading`: a
+//!   mapping copies JSON exactly as it is written, and a filter sees the values that a decoder would produce.
 
 mod budget;
 mod compiler;

@@ -1,4 +1,15 @@
 //! Selects events for a reader: by topic, namespace, severity, values, an expression or a search.
+//!
+//! It also names the groups of a count. An expression whose cost could grow faster than its event is rejected.
+//!
+//! A plan decides comparisons with literals directly on the text of an event, and the evaluator decides the rest. A
+//! property test compares the two.
+//!
+//! # Invariants
+//!
+//! - A subscription gets events about incidents only if its filter names their topic (`IncidentSelection`). Each of
+//!   these events is alone in its frame, so the server can still send all other frames to a subscriber of `*` without
+//!   parsing them.
 
 mod condition;
 mod expression;

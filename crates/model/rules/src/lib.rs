@@ -12,6 +12,25 @@
 //! A rule is a tree of parts (`part`), which `rule_parser` builds and `scope` applies to an event. Its leaves are
 //! expressions (`cel/`), as `docs/reference/severity.md` teaches them. The built-in rules and the `released`
 //! syntax have paths instead (`field_path`). Both read payloads as text, and decode only the values that they name.
+//!
+//! A built-in file can have two further lists, on which no search index depends. `rollouts` marks the events that begin
+//! and end a rollout, and `objects` says what the health of an object follows from (`ObjectTraits`). `EventCluster`
+//! names the followed cluster of an event, and `LinkTemplate` fills links to other tools.
+//!
+//! # Invariants
+//!
+//! - `Rules` has no default. Whatever depends on rules takes them as an argument; `Rules::none()` is for code whose
+//!   results cannot depend on any.
+//! - No two files have a rule for the same topic and type. The fingerprint of a file is the same in every version of
+//!   tidings, because stored search indexes contain it.
+//! - The syntax of a rule is decided once, when the rule is registered, and is stored in its `StoredRule`. Servers and
+//!   relays of released versions cannot evaluate CEL, so they get only the fixed texts of such a rule.
+//! - An event without rules gets a `DefaultSentence`, which is not part of any fingerprint. Searches match a form of
+//!   that sentence that consists only of whole words of the event, because every search index has those words.
+//! - A placeholder that computes its value can add any word to a sentence. So the search index never rules out the
+//!   events of such a rule.
+//! - The work for one result is proportional to the size of the event. Expressions have a budget, and paths a limit on
+//!   their names.
 
 mod built_in;
 mod cel;

@@ -13,6 +13,12 @@
 //!
 //! The client tries each agent once. It does not reopen an event stream or store the position in it; the caller does.
 //! An [`Event`] keeps its original JSON, including unknown fields.
+//!
+//! # Invariants
+//!
+//! - A truncated response is an error, never a shorter list.
+//! - An event stream counts as accepted only after its first line.
+//! - A list that Nomad's version does not have is recognized, and causes no failover.
 
 mod address;
 mod allocation;

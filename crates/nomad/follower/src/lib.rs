@@ -7,6 +7,14 @@
 //! payload with one more field, `OriginIndex`: the Raft index in Nomad. A change that only a comparison found, because
 //! Nomad did not report it or the stream had a gap, has the field `Reconciled` as well. An event `GapDetected`
 //! precedes the changes of a gap.
+//!
+//! # Invariants
+//!
+//! - A reopened stream is known to be complete only if it sends a frame from before the interruption. Otherwise, its
+//!   events wait until the follower has listed all objects and compared them with the state.
+//! - Each topic of each namespace is in one stream (`plan.rs`) and has a position of its own, so other streams neither
+//!   repeat nor skip its events.
+//! - An object counts as deleted only if the token could read it if it existed.
 
 mod change;
 mod coverage;

@@ -11,6 +11,18 @@
 //! `last_lines` also publishes the end of the output of each task that fails.
 //!
 //! The collector reads and writes files most of the time, so it needs a separate thread and runtime.
+//!
+//! # Invariants
+//!
+//! - Only generated files are changed or removed.
+//! - A line counts as shipped when the target has accepted it. Until then it stays in its file.
+//! - Finding and opening log files never waits for the target (`direct/tails/finder.rs`). A file is given up only with
+//!   a record in `Gaps`.
+//! - The time and the end of a line are saved before it is sent (`Growth`), so a copy after a crash equals the
+//!   original.
+//! - Lines are published only for a task whose job is known to include its logs.
+//! - A failed run is published once, or counted as dropped. One file has the handled runs and the waiting events, and
+//!   the event's `Id` depends only on the run.
 
 mod clock;
 mod collector;

@@ -12,6 +12,11 @@
 //!
 //! Anyone who may submit a job chooses the names of jobs, groups and tasks. The generated files therefore escape them
 //! for every syntax that Vector applies: TOML or YAML, VRL, glob patterns, and its own `$VARIABLES` and `SECRET[…]`.
+//!
+//! # Invariants
+//!
+//! - Names of jobs, groups and tasks are escaped for every syntax, and the same tasks produce the same bytes.
+//! - A finished task is removed only after its last line was read and its delay is over.
 
 mod checkpoints;
 mod component;

@@ -7,6 +7,16 @@
 //! ```
 //!
 //! Tokens and policies are records of the timeline, so all servers know them. Nothing here does I/O or reads a clock.
+//!
+//! Issuers of tokens are records too. The sign-in of an issuer is a record of its own, which earlier versions ignore.
+//!
+//! # Invariants
+//!
+//! - An event is visible only if a rule permits it and none denies it. `Filter` applies that before anything else looks
+//!   at the event's content.
+//! - An event that quotes another one is visible only to callers who may read both (`quoted_event.rs`).
+//! - An event or entry about an incident is visible only to callers who may read all topics that its payload lists
+//!   (`incident_version.rs`). So code that shows an entry asks `Grants::shows_entry`, not `permits`.
 
 mod grants;
 mod incident_version;

@@ -7,6 +7,11 @@
 //! A type is identified by the topic and type of its events. Its schema is JSON Schema; references to
 //! other documents are not fetched. Everything that accepts events from programs validates them with
 //! [`PayloadValidatorCache`] before acknowledging them. [`RuleCache`] has the rules for sentences and severities.
+//!
+//! # Invariants
+//!
+//! - An acknowledged event is never rejected later. If its payload turns out to be invalid, an event about that follows
+//!   it.
 
 mod payload_validators;
 mod registered_type;

@@ -7,6 +7,11 @@
 //! - `strict/` leaves what is plainly harmless, and hides the rest. It suits variables and configuration files.
 //!
 //! Both take linear time, and leave their own output unchanged. Nothing here does I/O.
+//!
+//! # Invariants
+//!
+//! - Built-in recognition takes linear time on any input. A text that would need more is hidden.
+//! - Text that has a digest already is not hidden again, and a document without findings is not copied.
 
 mod finding;
 mod forms;

@@ -11,6 +11,16 @@
 //!
 //! Everything is computed at the time of the question, from the state and the indexed history (`reading/`). The
 //! [`SourceRules`] know the sources; this crate knows only alerts and the events of applications.
+//!
+//! The weights are in `ranking/fit.rs` and `ranking/links.rs`. `cargo xtask causes` shows what a change of them does.
+//!
+//! # Invariants
+//!
+//! - The crate stores nothing, and keeps nothing in memory between questions. So changed rules also apply to past
+//!   incidents.
+//! - The rules of a source read only through `World`, which applies the caller's grants. An object that the caller may
+//!   not read has no versions, so it is on no path.
+//! - Every search has a maximum number of events.
 
 mod answer;
 mod examiner;

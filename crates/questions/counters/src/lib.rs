@@ -11,6 +11,15 @@
 //!
 //! Every server counts for itself, from zero at its start, as Prometheus expects. [`Counters`] polls the broker in large
 //! batches, so publishing neither wakes it for each frame nor waits for it.
+//!
+//! The same pass hands each new warning and error to a `FailureObserver`, which feeds the tracker of incidents.
+//!
+//! # Invariants
+//!
+//! - Publishing neither wakes the counting for each frame nor waits for it.
+//! - Counts are never stored, and events from before a server's start never count. Prometheus would take either for a
+//!   burst.
+//! - After an erasure, a counter reports and stores only the groups that it has found in the history again.
 
 mod archive_search;
 mod checkpoint;

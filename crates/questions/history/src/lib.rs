@@ -8,6 +8,27 @@
 //! An [`Indexer`] derives the indexes in the background. They only rule events out: a part of the history without a
 //! usable index is read as a whole, with the same result. Every question has a [`Limit`], and reports which frames it
 //! has [`Searched`], so that the next request can continue. All calls block.
+//!
+//! `explain/` has the lanes of alerts, the health of objects, rollouts, and the changes before an event. `rates` is a
+//! count by topic; if that takes too long, it counts samples of each step.
+//!
+//! # Invariants
+//!
+//! - A search index never changes an answer. It rules events out, or counts them, by a `Condition` that follows from
+//!   the `Filter`. Without a usable index, the frames are read.
+//! - An index records the version of the latest erasure in its segment. After a further one, no question uses it, and
+//!   the indexer cannot write it.
+//! - `explain/` knows no source. The index has the keys of the relations that rules give, so it reads only related
+//!   events.
+//! - Events of different clusters are never related (`clusters.rs`). Clusters are compared after the index has selected
+//!   events by their keys, so no index depends on them.
+//! - A question uses only the dictionaries of topics that its caller may read entirely.
+//! - An answer is exact for the range of frames that it reports as searched. That range has at least one frame, so a
+//!   client that continues always makes progress.
+//! - The indexer knows only local segments. Questions load archived indexes by ranges, into a cache with a size limit,
+//!   so their memory does not grow with the archive.
+//! - Every later version reads the compact layout of indexes, because the archive keeps an index unchanged. Until
+//!   compression or the archive is in use, plain segments get the layout of earlier versions.
 
 mod archived_indexes;
 mod background;

@@ -12,6 +12,14 @@
 //!
 //! A driver owns the sockets and the clock. A simulator runs thousands of the same state machines in one
 //! process. All randomness comes from the [`SeededRng`] that the caller passes in.
+//!
+//! # Invariants
+//!
+//! - Messages have exactly the bytes that Serf agents send, and every encoding that they accept is accepted.
+//! - Every length, depth, count and decompressed size is checked before memory is allocated for it.
+//! - A node refutes every report that it is suspect or dead, and no incarnation that others send can prevent that.
+//! - Tidings' own extension (`serf/reliable_events`) does not affect Serf agents. Nodes announce it in bytes after
+//!   their tags, which Serf agents ignore and pass on.
 
 #[doc(hidden)]
 pub mod fuzzing;

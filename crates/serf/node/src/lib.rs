@@ -9,6 +9,10 @@
 //!
 //! The protocol itself is in `tidings-gossip`, which has no sockets and no clock. This crate drives it. A [`Pool`] is
 //! the handle of a running node: it sends requests to the node and subscribes to events.
+//!
+//! # Invariants
+//!
+//! - One task owns the sockets. It never waits for disks, name resolution, subscribers or peers.
 
 mod config;
 mod counter_log;

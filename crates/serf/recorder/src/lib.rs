@@ -5,6 +5,10 @@
 //!
 //! On the timeline, a user event has the topic `UserEvent` and its name as the key. A member is an entry of the
 //! topic `Member` with its name as the key.
+//!
+//! # Invariants
+//!
+//! - A repeated proposal changes nothing: events have an ID, and members are written with compare-and-set.
 
 mod commands;
 mod event_format;

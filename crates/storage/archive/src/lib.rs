@@ -3,6 +3,33 @@
 //! A [`Bucket`] has one object for each sealed segment, under the [`names`] that engines can query in place. The
 //! [`Catalog`] is part of the replicated state, and lists the objects that were read back and checked.
 //! `tidings-raft` uploads and deletes them; `tidings-bucket` implements [`Bucket`] for S3 and for directories.
+//!
+//! # Invariants
+//!
+//! - The catalog has a segment only after its object was read back and its manifest was written. Its segments are
+//!   consecutive. Only an erasure replaces an entry, and only by an object with further erasures
+//!   (`archiving/erasure/`).
+//! - An object that still contains erased bytes has a record (`OldCopy`). The record is written before the catalog
+//!   drops the object, and removed after the object is deleted. No cache keeps such an object, and no server uploads it
+//!   again once the bucket has its replacement.
+//! - A server removes a local segment only if the catalog has it, its own snapshot covers it, and the object in its own
+//!   bucket has the recorded digest. There are two exceptions. A server that installs the leader's snapshot does not
+//!   ask the bucket. A server whose disk is nearly full does not wait for a bucket that fails or denies all reads,
+//!   unless it knows that the object is lost. Copies of lost objects are linked into `lost/`.
+//! - Once the timeline has an archive, only the archive's retention or `archive.detach` drops old frames, whatever the
+//!   leader's configuration says. Servers of versions without an archive are refused.
+//! - An object's name contains the digest of its bytes, so no upload replaces a recorded object with other bytes, and
+//!   none needs a conditional write.
+//! - A timeline deletes only its own objects: expired ones, replaced ones, and second copies of segments whose recorded
+//!   object is intact. If a later timeline, which was restored from this one, still reads an expired object, the object
+//!   stays. It is noted in `expired/`, so that a later sweep deletes it.
+//! - Each server compares the catalog with its bucket after its start, and then daily (`auditor.rs`). An object that
+//!   the list of the bucket lacks is only a suspect. It counts as missing when a request for that object confirms it.
+//! - The number of requests at a start does not grow with the archive, and the start waits for none of them.
+//! - `TieredHistory` (`reader/`) reports a retained frame that it cannot read as an error with the object's name, never
+//!   as a gap.
+//! - A reader that waits for the archive has no permit, slot or lock that readers of local frames need. Subscriptions,
+//!   questions, counters and requests each have a limit of their own.
 
 mod bucket;
 mod catalog;

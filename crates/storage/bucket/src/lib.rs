@@ -5,6 +5,13 @@
 //! signs, retries and parses S3's requests; this crate sends them, chooses the credentials, and explains failures.
 //!
 //! No message contains a credential, and the instance metadata service is asked only if the configuration allows it.
+//!
+//! # Invariants
+//!
+//! - An object counts as missing only if S3 answers `NoSuchKey`, or the directory has its marker file.
+//! - A truncated list, a foreign document or a part of an object is an error, never a shorter answer.
+//! - No message contains a credential, and `object_store` never chooses their source, because it would fall back to the
+//!   instance metadata service.
 
 mod client;
 mod config;

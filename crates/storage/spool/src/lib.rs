@@ -8,6 +8,13 @@
 //!
 //! The caller provides the [`ServerConnector`] and the clock. Disk access and randomness come from
 //! `tidings-platform`, so that a simulation can replace them.
+//!
+//! # Invariants
+//!
+//! - The spool sends transactions in the order of submission, and never reuses a sequence number: each start begins a
+//!   new epoch.
+//! - A file whose records are all acknowledged is deleted within seconds, because no erasure reaches it.
+//! - A publisher gets its response from the timeline, or after a sync.
 
 mod answer;
 mod config;

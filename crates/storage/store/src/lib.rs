@@ -20,6 +20,22 @@
 //!
 //! Opening a store repairs everything that a crash can leave behind. Any other inconsistency is
 //! damage: opening fails and changes nothing, and [`verify()`] reports what is wrong.
+//!
+//! # Invariants
+//!
+//! - The callback of an append runs after the sync that covers it, in order.
+//! - After a failed write or sync, the log accepts nothing more, because it is unknown what is on disk.
+//! - Only an incomplete end of the newest file is removed. Any other damage is an error with file, offset and the
+//!   command that helps.
+//! - The directory has data format 2 before the first compressed record is written, format 3 before the first
+//!   compressed segment, and format 4 before the first rewritten one.
+//! - Each line is checked against its CRC, or that of its compressed block, before it is sent.
+//! - `zstd -dc` restores a segment byte for byte. Digests, sizes for retention, transfers and snapshot files describe
+//!   the plain lines.
+//! - The plain files of a segment are removed only after its compressed file was synced and read back. If both exist,
+//!   the store uses the compressed one.
+//! - Only `SegmentRewrite` changes a sealed segment. A read or a start sees either all old files of the segment or all
+//!   new ones. A pin or a compression that began before the rewrite fails.
 
 mod checked_file;
 mod compressed;

@@ -14,6 +14,32 @@
 //! The [`Broker`] keeps the newest frames in memory, within a byte limit, and reads older ones through
 //! [`HistoryReader`], which `tidings-store` implements on files. Tasks that write to the timeline use
 //! [`TimelineReplica`], which `tidings-raft` implements.
+//!
+//! `shares/` keeps one team from using up a shared limit. `Team::may_take` decides about stored things, and
+//! `FairSemaphore` about what requests use while they run.
+//!
+//! # Invariants
+//!
+//! - `StateMachine::apply` depends only on the log entries. Times and IDs are part of the commands, so all servers
+//!   produce the same bytes.
+//! - The generated `Id` of an event shows whether the event changed the state, and no publisher can imitate that mark
+//!   (`docs/decisions/2026-12-26-marking-changes-in-ids.md`).
+//! - Indexes are 1, 2, 3 … Every frame has one, and nothing else does.
+//! - The memory ring has a byte limit, whatever subscribers do. A subscription is a position, not a queue. Its list of
+//!   matching frames is bounded too; when that overflows, the subscription scans all frames.
+//! - `ErasedHistory` applies erasures to every line that is read from a file or an object, rewritten or not. The ring
+//!   drops the touched frames before the frames of the erasure's own entry are announced.
+//! - Every reader of frames or entries works in turns (`Turn`): one poll processes a bounded number of bytes, whether
+//!   they match or not.
+//! - Commands and snapshots are stored formats. A change may only append fields and variants to them.
+//! - Event IDs and report keys are unique within a namespace. In a timeline of a released version they are unique
+//!   globally, until the leader proposes the command that switches this. It does so when all servers can apply that
+//!   command.
+//! - Several nodes' reports of one occurrence become one event; two reports of one node never do (`reports.rs`).
+//! - A team may use at most as much of a shared limit as is still free. The server that accepts a change checks that;
+//!   the state machine never does.
+//! - A timeline has an ID. Without it, a subscriber could not distinguish a timeline that was started anew from a
+//!   server that is behind.
 
 mod broker;
 mod capability;

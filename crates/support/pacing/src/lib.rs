@@ -3,6 +3,8 @@
 //!
 //! Callers pass the time and the random numbers, so the simulation can repeat a run exactly. Only the warnings read the
 //! real clock, which affects nothing but the log.
+//!
+//! This crate also reads the header `Retry-After`.
 
 mod backoff;
 mod rare_warning;

@@ -16,6 +16,14 @@
 //!
 //! Normally everything here re-exports an item of `std` or tokio, or wraps a few calls. Only `sim/`
 //! enables the feature; it is a separate workspace so that no other build enables it by accident.
+//!
+//! `child_environment` keeps the agent's settings and secrets out of the environment of the programs that it starts.
+//!
+//! # Invariants
+//!
+//! - `timeline`, `store`, `raft`, `spool` and `delivery` use these services only through `platform`; otherwise a
+//!   simulated run could not be repeated. Code that the simulation does not run is exempt, such as the sinks for files,
+//!   commands, NATS and Kafka.
 
 #[cfg(not(feature = "simulated"))]
 mod busy_poll;
