@@ -562,7 +562,7 @@ fn unprotected_ports_of_later_installations_are_refused() -> Result<()> {
     let first = FIRST.unpack("killed.tar.gz")?;
     let (is_valid, warnings) = check_open_configuration(first.path())?;
     ensure!(
-        is_valid && warnings.contains("92a82fe created"),
+        is_valid && warnings.contains("tidings 0.1.0 created"),
         "{warnings}"
     );
     // No release has allowed this port without a token.

@@ -21,7 +21,7 @@ mod tls_conflicts;
 
 pub use layers::{ConfigError, Layers, LoadedConfig};
 pub use origin::{Origin, Problem};
-pub use reference::{reference, sample};
+pub use reference::{common_settings, reference, sample};
 pub use sections::{
     ArchiveConfig, BrokerConfig, Config, DATA_DIR_DEFAULT, DataDir, DeliveryConfig,
     GOSSIP_ADDRESS_DEFAULT, GlusterConfig, HTTP_ADDRESS_DEFAULT, HiddenSource, HideConfig,

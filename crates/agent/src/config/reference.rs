@@ -3,10 +3,38 @@
 
 use std::fmt::Write as _;
 
+use tidings_settings::Setting;
+
 use crate::config::sections::{Config, NodeConfig, SECTIONS};
+use crate::config::setting::setting;
 
 /// Width of comment lines in the sample file.
 const COMMENT_COLUMNS: usize = 88;
+
+/// The settings that the reference shows first, in the order in which a new installation needs them. The first sentence
+/// of each description must be understandable alone.
+const COMMON_SETTINGS: [&str; 20] = [
+    "node.data_dir",
+    "retention.age",
+    "retention.bytes",
+    "http.address",
+    "http.token_file",
+    "http.tls_cert",
+    "http.tls_key",
+    "kubernetes.enabled",
+    "nomad.addresses",
+    "nomad.token_file",
+    "server.enabled",
+    "server.bootstrap_expect",
+    "peers.address",
+    "peers.join",
+    "peers.secret_file",
+    "serf.bind",
+    "serf.encrypt_key_file",
+    "archive.url",
+    "delivery.allow",
+    "log.level",
+];
 
 /// The default configuration, without the name of the host on which this runs.
 fn documented_defaults() -> Config {
@@ -65,6 +93,20 @@ pub fn sample() -> String {
     out
 }
 
+/// The first table of `docs/reference/configuration.md`: the common settings, each with a link to its section.
+pub fn common_settings() -> String {
+    let defaults = documented_defaults();
+    let mut out = String::from("| setting | default | meaning |\n| --- | --- | --- |\n");
+    for setting in COMMON_SETTINGS.into_iter().filter_map(setting) {
+        let section = setting.name.split('.').next().unwrap_or_default();
+        let name = format!("[`{}`](#{section})", setting.name);
+        let sentence = setting.description.split_inclusive(". ").next();
+        let sentence = sentence.unwrap_or_default().trim_end();
+        out += &row(&[&name, &default_cell(setting, &defaults), sentence]);
+    }
+    out
+}
+
 /// The reference in `docs/reference/configuration.md`: a table for each section.
 pub fn reference() -> String {
     let defaults = documented_defaults();
@@ -77,23 +119,44 @@ pub fn reference() -> String {
         let _ = writeln!(
             out,
             "\n### `[{}]`\n\n{}\n\n| setting | default | values | meaning |\n| --- | --- | --- | --- |",
-            section.name, section.description
+            section.name,
+            link_pages(section.description)
         );
         for setting in section.settings {
             let mut name = format!("`{}`", setting.name);
             name.extend(setting.flag.map(|flag| format!(", flag `{flag}`")));
             name.extend(setting.is_reloadable.then_some(" (*reload*)"));
-            let default = match setting.name {
-                "node.name" => "the host's name".to_owned(),
-                _ => format!("`{}`", setting.to_toml(&defaults)),
-            };
+            let default = default_cell(setting, &defaults);
             let values = setting.field.accepted_values();
-            let cells = [&*name, &*default, &*values, setting.description];
-            let cells = cells.map(|cell| cell.replace('|', "\\|").replace('\n', " "));
-            let _ = writeln!(out, "| {} |", cells.join(" | "));
+            out += &row(&[&name, &default, &values, &link_pages(setting.description)]);
         }
     }
     out
+}
+
+fn default_cell(setting: &Setting, defaults: &Config) -> String {
+    match setting.name {
+        "node.name" => "the host's name".to_owned(),
+        _ => format!("`{}`", setting.to_toml(defaults)),
+    }
+}
+
+/// A line of a Markdown table.
+fn row(cells: &[&str]) -> String {
+    let escape = |cell: &&str| cell.replace('|', "\\|").replace('\n', " ");
+    let cells: Vec<String> = cells.iter().map(escape).collect();
+    format!("| {} |\n", cells.join(" | "))
+}
+
+/// Turns each path of a page, such as `docs/guides/logs.md`, into a link from the reference.
+fn link_pages(description: &str) -> String {
+    let mut parts = description.split("`docs/");
+    let mut text = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let (page, rest) = part.split_once('`').unwrap_or((part, ""));
+        let _ = write!(text, "[docs/{page}](../{page}){rest}");
+    }
+    text
 }
 
 /// Adds each line of the text as comment lines of at most [`COMMENT_COLUMNS`].

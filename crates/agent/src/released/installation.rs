@@ -21,7 +21,7 @@ const FIRST_START_MAX: Duration = Duration::from_secs(600);
 
 /// Why a port is open that a new installation would have to protect.
 pub(crate) const BECAUSE_OF_FIRST_RELEASE: &str =
-    "this is allowed only because the release 92a82fe created the data directory";
+    "this is allowed only because tidings 0.1.0 created the data directory";
 
 /// The origin of a data directory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -5,10 +5,7 @@
 use std::fs;
 use std::path::Path;
 
-use tidings_agent::{Config, Layers, reference, sample};
-
-const BEGIN: &str = "<!-- settings: written from crates/agent/src/config/sections -->\n";
-const END: &str = "<!-- end of settings -->\n";
+use tidings_agent::{Config, Layers, common_settings, reference, sample};
 
 /// Compares the middle part of a file with `expected`. `split` cuts the file into three parts.
 fn check_file(path: &str, expected: &str, split: impl Fn(&str) -> (String, String, String)) {
@@ -35,16 +32,37 @@ fn sample_file_contains_all_settings() {
 }
 
 #[test]
-fn reference_page_contains_all_settings() {
-    check_file("docs/reference/configuration.md", &reference(), |text| {
-        let (before, rest) = text.split_once(BEGIN).expect("the page has the first mark");
-        let (settings, after) = rest.split_once(END).expect("the page has the second mark");
-        (
-            format!("{before}{BEGIN}"),
-            settings.to_owned(),
-            format!("{END}{after}"),
-        )
-    });
+fn reference_page_contains_common_and_all_settings() {
+    for (part, expected) in [
+        ("common settings", common_settings()),
+        ("settings", reference()),
+    ] {
+        let begin = format!("<!-- {part}: written from crates/agent/src/config/sections -->\n");
+        let end = format!("<!-- end of {part} -->\n");
+        check_file("docs/reference/configuration.md", &expected, |text| {
+            let (before, rest) = text.split_once(&begin).expect("the page has the first mark");
+            let (settings, after) = rest.split_once(&end).expect("the page has the second mark");
+            (
+                format!("{before}{begin}"),
+                settings.to_owned(),
+                format!("{end}{after}"),
+            )
+        });
+    }
+}
+
+#[test]
+fn twenty_common_settings_have_one_sentence_each() {
+    let table = common_settings();
+    let rows: Vec<&str> = table.lines().skip(2).collect();
+    assert_eq!(rows.len(), 20, "a common setting does not exist:\n{table}");
+    let first = "| [`node.data_dir`](#node) | `\"/var/lib/tidings\"` | Directory for all stored data. |";
+    assert_eq!(rows[0], first);
+}
+
+#[test]
+fn pages_in_descriptions_become_links() {
+    assert!(reference().contains("see [docs/guides/logs.md](../guides/logs.md)."));
 }
 
 #[test]

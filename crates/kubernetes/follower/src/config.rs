@@ -45,8 +45,8 @@ section! {
     #[section(kubernetes, INSTANCES)]
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct KubernetesConfig {
-        /// Whether to follow the cluster of this table. `"auto"` does if another of its settings differs from the
-        /// default. `--kubernetes` sets it.
+        /// Whether to follow a Kubernetes cluster. With `"auto"`, the agent follows it if you have changed any other
+        /// setting of this table. The flag `--kubernetes` sets it to `true`.
         #[setting(OrAuto(Switch))]
         enabled: Option<bool> = None,
         /// Kubeconfig with the cluster's address and credentials. `"auto"` uses the files in `KUBECONFIG`, or else
@@ -66,13 +66,15 @@ section! {
         /// certificates.
         #[setting(OrOff(File))]
         ca_file: Option<PathBuf> = None,
-        /// Namespaces to follow; a Role in each suffices. By default, these are all namespaces.
+        /// Namespaces to follow. By default, the agent follows all namespaces. With a list, its account needs only a
+        /// Role in each of them.
         #[setting(NAMESPACES)]
         namespaces: Vec<String> = Vec::new(),
         /// Kinds to follow, such as `secrets`. `basic` stands for Events, workloads, Pods, Nodes and Namespaces.
         /// `related` stands for ConfigMaps, Services, policies and further kinds that can break a workload, as far as
-        /// the cluster has them and the account may read them. `defaults` stands for both, but only for `basic` if an
-        /// earlier version has followed the cluster. A custom resource is followed as soon as it is defined.
+        /// the cluster has them and the account may read them. `defaults` stands for both sets. If an earlier version
+        /// of tidings, which did not know `related`, has begun to follow the cluster, `defaults` stands only for
+        /// `basic`. A custom resource is followed as soon as it is defined.
         #[setting(KINDS)]
         kinds: Vec<String> = vec![DEFAULTS.to_owned()],
         /// Follows only objects with these labels, such as `team=shop,tier!=test`. It does not apply to Events, to
@@ -91,8 +93,9 @@ section! {
         /// for `pods/log`. Every token that may read the namespace gets these lines.
         #[setting(Switch)]
         last_lines: bool = false,
-        /// An Event that Kubernetes counts up is stored again at most once in this time, with its latest count. Repeats
-        /// are stored earlier when they have 4 MiB in one watch.
+        /// Shortest time between two copies of a repeating Event. Kubernetes reports a repeat by raising the count of
+        /// the Event, and tidings stores it again with the latest count. Waiting repeats are stored earlier when they
+        /// have 4 MiB in one watch.
         #[setting(TimeSpan(SECOND..=HOUR))]
         repeat_interval: Duration = Duration::from_secs(10),
         /// Time after which each watch is reopened. A silent connection or a revoked permission is noticed only then.

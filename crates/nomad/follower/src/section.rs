@@ -50,16 +50,16 @@ section! {
     #[section(nomad, INSTANCES)]
     #[derive(Clone, PartialEq, Eq)]
     pub struct NomadConfig {
-        /// Addresses of Nomad agents of the cluster. The leader uses one until it stops answering, then the next.
-        /// Without an address, no cluster is followed.
-        /// For a reverse proxy with basic authentication, write `https://NAME:PASSWORD@HOST:PORT`.
+        /// Addresses of the agents of the Nomad cluster to follow. The leader uses one until it stops answering, then
+        /// the next. Without an address, no cluster is followed. For a reverse proxy with basic authentication, write
+        /// `https://NAME:PASSWORD@HOST:PORT`.
         #[setting(Urls(ADDRESSES))]
         addresses: Vec<SecretUrl> = Vec::new(),
         /// ACL token, if Nomad's access control is enabled: a management token, or a token that may read jobs and nodes
         /// together with a matching list in `nomad.topics`.
         #[setting(OrOff(Secret))]
         token: Option<String> = None,
-        /// File with the ACL token, read before each request.
+        /// File with the ACL token for Nomad, which the agent reads before each request.
         #[setting(OrOff(File))]
         token_file: Option<PathBuf> = None,
         /// Regions to follow. By default, this is the region of the Nomad agents. With several regions, namespaces on
@@ -67,8 +67,8 @@ section! {
         #[setting(REGIONS)]
         regions: Vec<String> = Vec::new(),
         /// The only Nomad namespace to follow. `"off"` follows all namespaces. Nomad 1.0.0 to 1.0.11 and 1.1.0 to 1.1.5
-        /// cannot stream several, so only comparisons find their changes: set one namespace, or a shorter
-        /// `nomad.compare_every`.
+        /// cannot stream the events of several namespaces, so tidings finds their changes only by its periodic
+        /// comparison. With these versions, set one namespace here, or shorten `nomad.compare_every`.
         #[setting(OrOff(Text))]
         namespace: Option<String> = None,
         /// Topics to follow. By default, these are all topics, which requires a management token if Nomad's access

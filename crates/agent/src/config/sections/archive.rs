@@ -15,14 +15,14 @@ use tidings_text::secret_url::SecretUrl;
 
 section! {
     /// Keeps sealed segments of the history in S3-compatible storage or in a mounted directory: see
-    /// `docs/operating/archive.md`. Give all servers the same values. With an archive, `[retention]` only
-    /// removes archived segments from the servers' disks. A change that keeps less waits for a day
-    /// or for `tidings retention confirm`.
+    /// `docs/operating/archive.md`. Give all servers the same values. With an archive, `[retention]` only removes
+    /// archived segments from the servers' disks. A change that keeps less takes effect after a day, or after `tidings
+    /// retention confirm`.
     #[section(archive)]
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct ArchiveConfig {
-        /// The bucket with an optional prefix, or a directory that all servers have mounted. The
-        /// directory must contain a file `tidings-archive`, which shows that it is mounted.
+        /// Where to archive older history: an S3 bucket with an optional prefix, or a directory that all servers have
+        /// mounted. The directory must contain a file `tidings-archive`, which shows that it is mounted.
         #[setting(OrOff(Parsed(LOCATIONS)))]
         url: Option<Location> = None,
         /// The S3 server, such as `https://s3.example`. `"off"` uses `AWS_ENDPOINT_URL_S3` or
@@ -33,8 +33,8 @@ section! {
         /// them `us-east-1`.
         #[setting(OrOff(Parsed("text")))]
         region: Option<Region> = None,
-        /// Whether requests go to `BUCKET.HOST` instead of `HOST/BUCKET` of the endpoint. Requests
-        /// to AWS need no setting.
+        /// Whether requests go to `BUCKET.HOST` instead of `HOST/BUCKET` of the endpoint. You do not need this setting
+        /// for AWS itself.
         #[setting(Switch)]
         virtual_hosts: bool = false,
         /// File with an access key, such as the lines `aws_access_key_id = …` and
@@ -73,8 +73,8 @@ section! {
         /// the timeline recorded the frame, not from the `Time` of its events.
         #[setting(OrOff(TimeSpan(SECOND..=YEAR.saturating_mul(100))))]
         retention_age: Option<Duration> = None,
-        /// Deletes the oldest archived segments as long as the other objects have at least this
-        /// size, after compression.
+        /// How many bytes the archive keeps, after compression. The leader deletes the oldest archived segments as long
+        /// as at least this size remains.
         #[setting(OrOff(Size(1..=1024 * 1024 * TIB)))]
         retention_bytes: Option<u64> = None,
         /// Removes the oldest archived segments from this server's disk while its history is larger
@@ -97,9 +97,9 @@ section! {
         /// How many of the newest snapshots stay in the archive.
         #[setting(Count(1..=10_000))]
         snapshots_kept: usize = 24,
-        /// The previous value of `archive.url`, to give up that archive. The history then begins
-        /// after the archived frames. No object is deleted. Set it on all servers; it waits like a
-        /// shorter retention.
+        /// To stop using an archive, set this to its previous `archive.url` on all servers. The history then begins
+        /// after the archived frames, and no object is deleted. The change takes effect after a day, or after `tidings
+        /// retention confirm`.
         #[setting(OrOff(Parsed(LOCATIONS)))]
         detach: Option<Location> = None,
     }

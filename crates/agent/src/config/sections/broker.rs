@@ -10,8 +10,8 @@ section! {
         /// behind reads from disk until it has caught up.
         #[setting(Size(MIB..=64 * GIB))]
         ring_bytes: usize = Broker::default().ring_bytes,
-        /// Memory for history that was read from disk for slow subscribers, for all of them
-        /// together. Beyond it, each subscriber gets less at a time.
+        /// Memory for history that was read from disk for slow subscribers, for all of them together. When it is used
+        /// up, the server reads smaller portions for each subscriber.
         #[setting(Size(MIB..=64 * GIB))]
         held_bytes: usize = Broker::default().history_buffer_bytes_max,
     }

@@ -13,10 +13,10 @@ section! {
     #[section(delivery)]
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct DeliveryConfig {
-        /// Addresses and networks of webhooks that are allowed in addition to the public internet.
-        /// All other private, loopback and link-local addresses are rejected, also if a host name
-        /// resolves to them: otherwise anyone who may add a webhook could reach everything that
-        /// this server can reach. With `--dev`, loopback is allowed by default.
+        /// Private addresses and networks to which webhooks may send, in addition to the public internet. All other
+        /// private, loopback and link-local addresses are rejected, also if a host name resolves to them: otherwise
+        /// anyone who may add a webhook could reach everything that this server can reach. With `--dev`, loopback is
+        /// allowed by default.
         #[setting(NETWORKS)]
         allow: Vec<String> = Vec::new(),
         /// Programs that may receive events (`exec:`), and directories of such programs. Anyone who
@@ -35,8 +35,8 @@ section! {
         /// and networks apply to URLs that contain an address.
         #[setting(HOSTS)]
         no_proxy: Vec<String> = Vec::new(),
-        /// Domains whose names only the proxy can resolve, or `*` for all. This server cannot check
-        /// their addresses against `delivery.allow`, so the proxy has to.
+        /// Domains whose names only the proxy can resolve, or `*` for all. This server cannot check their addresses
+        /// against `delivery.allow`, so configure the proxy to reject private addresses.
         #[setting(DOMAINS)]
         proxy_resolves: Vec<String> = Vec::new(),
     }

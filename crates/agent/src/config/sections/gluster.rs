@@ -9,17 +9,17 @@ section! {
     #[section(gluster)]
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct GlusterConfig {
-        /// UDP addresses at which the agent receives events from Gluster's daemons. The daemons
-        /// send to port 55555, and before Gluster 9.6 to port 24009. Without an address, the agent
-        /// receives no events. List IPv4 and IPv6: the `gluster` command sends to `::1`, and bricks
-        /// and clients to the address under which they know the server. An address in use prevents
-        /// the start; missing IPv6 only causes a warning.
+        /// UDP addresses at which the agent receives events from Gluster's daemons. The daemons send to port 55555, and
+        /// before Gluster 9.6 to port 24009. Without an address, the agent receives no events. List both an IPv4 and an
+        /// IPv6 address: the `gluster` command sends to `::1`, while bricks and clients send to the address under which
+        /// they know the server. The agent does not start if an address is in use. If the machine has no IPv6, it only
+        /// logs a warning.
         #[setting(ADDRESSES, flag("--gluster-udp"))]
         udp: Vec<String> = Vec::new(),
-        /// Addresses and networks that may send events to `gluster.udp`, in addition to this
-        /// machine and the other Gluster servers that the agent knows. Clients that mount a volume
-        /// on other machines need an entry, as may servers with another address in Gluster's
-        /// network. Datagrams from elsewhere are dropped and counted.
+        /// Addresses and networks that may send events to `gluster.udp`, in addition to this machine and the other
+        /// Gluster servers that the agent knows. Add the machines that mount a volume, and any Gluster server that
+        /// sends from another address than the one under which Gluster knows it. Datagrams from elsewhere are dropped
+        /// and counted.
         #[setting(NETWORKS)]
         udp_from: Vec<String> = Vec::new(),
         /// File in which this machine's Gluster server stores its UUID. The server's events carry

@@ -36,22 +36,25 @@ const NOMAD_VERSIONS: [&str; 2] = ["OriginIndex", "*.ModifyIndex"];
 const NOMAD_SERVICE_TAGS: &str = "Service.Tags";
 
 section! {
-    /// What to replace by a digest before it reaches the timeline: see `docs/operating/secrets.md`. This section applies to
-    /// Kubernetes, Nomad and inboxes, and all servers need the same settings. A table such as `[hide.sources.nomad]`
-    /// has the same settings for one of `kubernetes`, `nomad` and `inboxes`; its lists add to these. Events that
-    /// programs publish are changed only by `[hide.sources.published]`.
+    /// Which secrets the agent replaces by a digest before they reach the timeline: see `docs/operating/secrets.md`.
+    /// This section applies to Kubernetes, Nomad and inboxes, and all servers need the same settings. The tables
+    /// `[hide.sources.kubernetes]`, `[hide.sources.nomad]` and `[hide.sources.inboxes]` have the same settings for one
+    /// source. Their lists are added to the lists of this section. Events that programs publish are changed only by
+    /// `[hide.sources.published]`.
     #[section(hide, INSTANCES)]
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct HideConfig {
-        /// Whether to recognise credentials by their form, such as passwords in URLs and private keys. `"auto"` does
-        /// unless an earlier release created the timeline.
+        /// Whether to recognise credentials by their form, such as passwords in URLs and private keys. `"auto"` means
+        /// `true`, unless the timeline was created by an earlier version that could not recognise credentials, such as
+        /// 0.3.0.
         #[setting(OrAuto(Switch))]
         credentials: Option<bool> = None,
         /// Paths below which every text and number is hidden. `*` stands for any characters of a name, and `**` for
         /// any depth.
         #[setting(PATHS)]
         paths: Vec<String> = Vec::new(),
-        /// Regular expressions whose matches are hidden. If one has groups, only these are hidden.
+        /// Regular expressions whose matches are hidden. If an expression has capture groups, only the text of the
+        /// groups is hidden.
         #[setting(PATTERNS)]
         patterns: Vec<String> = Vec::new(),
         /// Paths below which nothing is hidden, except in Kubernetes' Secrets.

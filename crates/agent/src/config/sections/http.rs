@@ -27,8 +27,8 @@ section! {
         /// has at least 16 characters; white space around it is ignored. `"off"` requires no token.
         #[setting(OrOff(File), reloadable)]
         token_file: Option<PathBuf> = None,
-        /// Allows an address that other machines can reach without a token. Anyone who can connect
-        /// may then read and publish.
+        /// Allows the HTTP API without a token, at an `http.address` that other machines can reach. Anyone who can
+        /// connect may then read and publish.
         #[setting(Switch)]
         insecure: bool = false,
         /// PEM file with the certificate of the HTTP API, followed by any intermediate
@@ -36,8 +36,8 @@ section! {
         /// with `https://`. `"off"` uses no TLS. The agent reads the file again when it changes.
         #[setting(OrOff(File))]
         tls_cert: Option<PathBuf> = None,
-        /// PEM file with the private key of `http.tls_cert`. `"off"`: the file of the certificate
-        /// contains it.
+        /// PEM file with the private key of `http.tls_cert`. With `"off"`, the file of the certificate must contain the
+        /// key.
         #[setting(OrOff(File))]
         tls_key: Option<PathBuf> = None,
         /// PEM file with the certificates of an authority. Clients then need a certificate that it
@@ -53,11 +53,11 @@ section! {
         /// limit.
         #[setting(Count(1..=1_000_000), reloadable)]
         connections_max: usize = Api::default().connections_max,
-        /// Connections that one address may have open at the same time, so that a single client
-        /// cannot take all of them. Further ones are answered with 503 and closed. IPv6 addresses
-        /// in the same /64 network count as one. `"auto"` is half of `http.connections_max`,
-        /// without a limit for loopback addresses, which all clients of a proxy on this machine
-        /// have. If clients connect through a proxy, name it in `http.trusted_proxies`.
+        /// Connections that one address may have open at the same time, so that a single client cannot take all of
+        /// them. Further ones are answered with 503 and closed. IPv6 addresses in the same /64 network count as one.
+        /// `"auto"` is half of `http.connections_max`, and does not limit loopback addresses, because all clients of a
+        /// proxy on this machine share such an address. If clients connect through a proxy, name it in
+        /// `http.trusted_proxies`.
         #[setting(OrOff(OrAuto(Count(1..=1_000_000))), reloadable)]
         connections_per_address_max: Option<Option<usize>> = Some(None),
         /// Requests per second of one token, or of one address if the requests have no token of
@@ -70,13 +70,14 @@ section! {
         /// with 429 until the rate is below the limit.
         #[setting(OrOff(Size(64 * KIB..=TIB)), reloadable)]
         request_bytes_per_second_max: Option<u64> = Api::default().request_bytes_per_second_max,
-        /// The same for all tokens of one team together. This limits how quickly a team can push
-        /// the events of others out of the history, and their ids out of the remembered ones.
+        /// Bytes per second in the bodies of the requests of all tokens of one team together. The history and the list
+        /// of recent event ids have a limited size, so this also limits how quickly one team can displace the events
+        /// and ids of the others.
         #[setting(OrOff(Size(64 * KIB..=TIB)), reloadable)]
         team_bytes_per_second_max: Option<u64> = Api::default().team_bytes_per_second_max,
-        /// Whether a team may store only its share of entries, webhooks, counters, inboxes and
-        /// event types: see `docs/reference/shares.md`. `"auto"` is true, unless the release `661d00c` or an
-        /// earlier one created the data directory. Give all servers the same value.
+        /// Whether a team may store only its share of entries, webhooks, counters, inboxes and event types: see
+        /// `docs/reference/shares.md`. `"auto"` means `true`, unless tidings 0.3.0 or older created the data directory.
+        /// Give all servers the same value.
         #[setting(OrAuto(Switch), reloadable)]
         team_quotas: Option<bool> = None,
         /// How long a client may read nothing before its connection is closed. A client that reads

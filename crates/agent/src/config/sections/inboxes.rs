@@ -10,7 +10,7 @@ section! {
     #[section(inboxes)]
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct InboxesConfig {
-        /// Whether this agent accepts deliveries to inboxes. A relay that does stores the keys of
+        /// Whether this agent accepts deliveries to inboxes. A relay that accepts them stores the keys for checking
         /// their signatures in its data directory.
         #[setting(Switch)]
         enabled: bool = true,
@@ -33,8 +33,8 @@ section! {
         /// certificates. `"off"` uses no TLS. The agent reads the file again when it changes.
         #[setting(OrOff(File))]
         tls_cert: Option<PathBuf> = None,
-        /// PEM file with the private key of `inboxes.tls_cert`. `"off"`: the file of the
-        /// certificate contains it.
+        /// PEM file with the private key of `inboxes.tls_cert`. With `"off"`, the file of the certificate must contain
+        /// the key.
         #[setting(OrOff(File))]
         tls_key: Option<PathBuf> = None,
     }

@@ -46,8 +46,8 @@ type Field<T, F> = tidings_settings::Field<LimitsConfig, T, F>;
 pub(super) static SECTION: Section = Section {
     name: "limits",
     description: "Limits on what clients send. A request that exceeds one is rejected with a \
-                  message that names the limit. A reload changes them for the HTTP API; the socket, Gluster, \
-                  the pool and Nomad need a restart.",
+                  message that names the limit. A reload applies new limits to the HTTP API. For the events socket, \
+                  Gluster, the pool and Nomad, they apply only after a restart.",
     instances: None,
     settings: &[
         Setting::new(
@@ -117,10 +117,10 @@ pub(super) static SECTION: Section = Section {
         Setting::new(
             "limits.buffered_bytes",
             &Field::new(|c| &mut c.buffered_bytes, Size(MIB..=64 * GIB)),
-            "[Memory for the bodies of all requests](../operating/operations.md#memory-for-requests), and for what \
-             they become when they are decompressed, parsed, validated and mapped. Beyond it, or beyond \
-             the share of a team or an inbox, requests are answered with 503 and `Retry-After`. Deliveries to inboxes whose \
-             signatures are not verified yet may use half as much in addition, and at least 50 MiB.",
+            "[Memory for the bodies of all requests](../operating/operations.md#memory-for-requests), including the memory \
+             for decompressing, parsing, validating and mapping them. When it is used up, or when a team or an inbox has \
+             used up its share, the agent answers with 503 and `Retry-After`. Deliveries to inboxes whose signatures are \
+             not verified yet have separate memory: half of this size, but at least 50 MiB.",
         ).reloadable(),
         Setting::new(
             "limits.page_bytes",

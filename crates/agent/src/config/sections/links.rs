@@ -21,10 +21,10 @@ section! {
         /// that lacks one of their values has no such link.
         #[setting(OrOff(Template))]
         url: Option<LinkTemplate> = None,
-        /// The text of the link. `"auto"`: the name of its table.
+        /// The text of the link. `"auto"` uses the name of the link's table.
         #[setting(OrAuto(Text))]
         title: Option<String> = None,
-        /// The topics whose events have the link. Empty: all.
+        /// The topics whose events have the link. With an empty list, the events of all topics have it.
         #[setting(TOPICS)]
         topics: Vec<String> = Vec::new(),
     }

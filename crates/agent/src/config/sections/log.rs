@@ -5,8 +5,9 @@ section! {
     #[section(log)]
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct LogConfig {
-        /// Lowest level that is logged. `error`: an operator must act. `warn`: unexpected, but
-        /// handled. `info`: life cycle of the agent. `debug` and `trace`: for debugging.
+        /// Lowest level of the messages in the agent's log. `error` means that an operator must act, and `warn` that
+        /// the agent has handled something unexpected. `info` reports events such as start and stop. `debug` and
+        /// `trace` are for finding bugs.
         #[setting(LEVELS, reloadable)]
         level: LogLevel = LogLevel::Info,
         /// `"text"` for people, `"json"` for machines: one object per line.

@@ -9,8 +9,9 @@ use tidings_settings::{
 };
 
 section! {
-    /// Connections between servers. A server accepts 256 from its cluster, 64 from joining servers,
-    /// and 64 unidentified ones for 3 seconds each, of which a further one replaces the oldest.
+    /// Connections between servers. A server accepts 256 connections from the servers of its cluster, and 64 from
+    /// servers that want to join. It also accepts 64 connections that have not identified themselves yet, and gives
+    /// each 3 seconds to do so. When these 64 are in use, a new connection replaces the oldest.
     #[section(peers)]
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct PeersConfig {
@@ -24,18 +25,17 @@ section! {
         /// port that the server listens on.
         #[setting(OrOff(HostPort))]
         advertise: Option<String> = None,
-        /// Addresses of members of the pool (`serf.bind`) or of servers (`peers.address`). One is
-        /// enough, because it knows the others. The list may contain this agent's own address. Host
-        /// names are resolved again whenever a member or a server is missing.
+        /// Addresses through which this agent finds its cluster: the `peers.address` of a server, or the `serf.bind` of
+        /// any agent. One address is enough, because the agent learns the others from there. The list may contain this
+        /// agent's own address. Host names are resolved again whenever a member or a server is missing.
         #[setting(HostPorts, flag("--join"))]
         join: Vec<String> = Vec::new(),
-        /// File with a secret of at least 16 characters, the same on all servers of the cluster.
-        /// Servers then connect with TLS 1.3, and only accept others that know the secret. Agents
-        /// that find servers through their peer addresses need it too. Create it with
-        /// `openssl rand -hex 32`. The file can have several secrets, one a line: the server uses
-        /// the first, and accepts all. It is read again when it changes. Cannot be combined with
-        /// `peers.tls_cert`. Without both, servers at loopback addresses use the token in
-        /// `http.token_file`, if there is one.
+        /// File with a secret of at least 16 characters, the same on all servers of the cluster. Servers then connect
+        /// with TLS 1.3, and only accept others that know the secret. Agents that find servers through their peer
+        /// addresses need it too. Create it with `openssl rand -hex 32`. The file can have several secrets, one on each
+        /// line: the server uses the first, and accepts all of them. The server reads the file again when it changes.
+        /// Cannot be combined with `peers.tls_cert`. If neither is set, servers at loopback addresses use the token in
+        /// `http.token_file` as their secret, if there is one.
         #[setting(OrOff(File))]
         secret_file: Option<PathBuf> = None,
         /// PEM file with this server's certificate, followed by any intermediate certificates. If
@@ -48,21 +48,20 @@ section! {
         /// PEM file with the private key of `peers.tls_cert`.
         #[setting(OrOff(File))]
         tls_key: Option<PathBuf> = None,
-        /// PEM file with the certificates of the authority that signs for the servers of this
-        /// cluster. Use an authority that signs for nothing else: anyone with a certificate from it
-        /// can act as a server, unless its DNS names include `agent.tidings.internal` and not
+        /// PEM file with the certificates of the authority that signs for the servers of this cluster. Use an authority
+        /// that signs nothing else, because anyone with a certificate from it can act as a server. The only exception
+        /// is a certificate for agents, which has the DNS name `agent.tidings.internal` but not
         /// `server.tidings.internal`.
         #[setting(OrOff(File))]
         tls_ca: Option<PathBuf> = None,
-        /// Allows an address that other machines can reach without protection. Anyone who can
-        /// connect may then join the cluster, read everything and write anything.
+        /// Allows the server to listen without a secret or a certificate, at a `peers.address` that other machines can
+        /// reach. Anyone who can connect may then join the cluster, read everything and write anything.
         #[setting(Switch)]
         insecure: bool = false,
-        /// Memory for messages from other servers that are being received or processed, for all
-        /// connections together. Beyond it, the server closes the connection with an error, and the
-        /// other server connects again. Votes, heartbeats and single events have separate memory:
-        /// 128 KiB a connection. A message that is larger than the limit is accepted if it is the
-        /// only one.
+        /// Memory for messages from other servers that are being received or processed, for all connections together.
+        /// Beyond it, the server closes the connection with an error, and the other server connects again. Votes,
+        /// heartbeats and single events do not count: each connection has 128 KiB of its own for them. A message that
+        /// is larger than the limit is accepted if it is the only one.
         #[setting(Size(64 * MIB..=64 * GIB))]
         buffered_bytes: usize = PeersLimits::default().buffered_bytes_max,
         /// Largest difference between the clocks of a server and the leader. A server that exceeds

@@ -13,13 +13,13 @@ section! {
     #[section(relay)]
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct RelayConfig {
-        /// Addresses of the HTTP API of servers. One is enough, because it knows the others.
-        /// Without this setting, the relay finds servers through `peers.join`, and the servers must
-        /// advertise an HTTP address: see `http.advertise`.
+        /// Addresses of the HTTP API of servers. One address is enough, because the relay learns the others from that
+        /// server. Without this setting, the relay finds servers through `peers.join`, and the servers must advertise
+        /// an HTTP address: see `http.advertise`.
         #[setting(HttpServers)]
         servers: Vec<String> = Vec::new(),
-        /// File with the token for servers. `"off"` uses the token in `http.token_file`, which
-        /// clients of the relay need.
+        /// File with the token that the relay sends to servers. With `"off"`, it sends the token in `http.token_file`,
+        /// which is the one that its own clients need.
         #[setting(OrOff(File), reloadable)]
         token_file: Option<PathBuf> = None,
         /// PEM file with the CA certificates to trust for servers at `https://` addresses. `"off"`
@@ -30,16 +30,16 @@ section! {
         /// one. `"off"` uses `peers.tls_cert` and `peers.tls_key`.
         #[setting(OrOff(File), reloadable)]
         tls_cert: Option<PathBuf> = None,
-        /// PEM file with the private key of `relay.tls_cert`. `"off"`: the file of the certificate
-        /// contains it.
+        /// PEM file with the private key of `relay.tls_cert`. With `"off"`, the file of the certificate must contain
+        /// the key.
         #[setting(OrOff(File), reloadable)]
         tls_key: Option<PathBuf> = None,
         /// Name in the certificates of the servers. `"off"` expects the host of each address.
         #[setting(OrOff(Text), reloadable)]
         tls_server_name: Option<String> = None,
-        /// How long a publisher waits for the timeline before the relay answers that the event is
-        /// stored in the spool. Use more time than a leader election takes, so that this happens
-        /// rarely.
+        /// How long the relay waits for the servers to store a published event. After this time, it answers the
+        /// publisher that the event is in the spool on its own disk, and sends the event later. Use more time than a
+        /// leader election takes, so that this happens rarely.
         #[setting(TimeSpan(SECOND..=HOUR))]
         answer_within: Duration = defaults().answer_within,
         /// Number of streams from servers that are open at the same time. Readers of the same
@@ -47,9 +47,9 @@ section! {
         /// events.
         #[setting(Count(1..=10_000))]
         upstreams_max: usize = defaults().upstreams_max,
-        /// Memory for the newest frames of one filter, shared by its readers. A reader that falls
-        /// further behind uses a separate stream until it has caught up. More than 16 filters share
-        /// 16 times this size, but each gets at least 256 KiB.
+        /// Memory for the newest frames of one filter, shared by its readers. A reader that falls further behind uses a
+        /// separate stream until it has caught up. If readers use more than 16 different filters, 16 times this size is
+        /// divided among the filters, but each gets at least 256 KiB.
         #[setting(Size(64 * KIB..=64 * GIB))]
         ring_bytes: usize = defaults().ring_bytes,
     }

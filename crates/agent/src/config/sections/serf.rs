@@ -17,9 +17,9 @@ section! {
     #[section(serf)]
     #[derive(Clone, PartialEq, Eq)]
     pub struct SerfConfig {
-        /// IP address and port for gossip, over UDP and TCP. Other members join at this address.
-        /// Port `0` picks a free port, which `listening.json` shows. If other machines can reach
-        /// the address, a key (`serf.encrypt_key_file` or `serf.keyring_file`) or
+        /// IP address and port for gossip, through which agents find each other and detect failed nodes. It uses UDP
+        /// and TCP, and other members join the pool at this address. Port `0` picks a free port, which `listening.json`
+        /// shows. If other machines can reach the address, a key (`serf.encrypt_key_file` or `serf.keyring_file`) or
         /// `serf.insecure = true` is required. `"off"` disables the pool.
         #[setting(OrOff(Address), flag("--gossip"))]
         bind: Option<SocketAddr> = Some(GOSSIP_ADDRESS_DEFAULT),
@@ -50,16 +50,16 @@ section! {
         /// `serf.encrypt_key_file`.
         #[setting(OrOff(Secret))]
         encrypt_key: Option<String> = None,
-        /// File with the encryption key of the pool, in the form of `serf.encrypt_key`. Only the
-        /// agent's user should be able to read it.
+        /// File with the key that encrypts gossip, as `tidings keygen` creates it. Only the agent's user should be able
+        /// to read it.
         #[setting(OrOff(File))]
         encrypt_key_file: Option<PathBuf> = None,
         /// File with the encryption keys of the pool, as a JSON list such as `["KEY"]`.
         /// `tidings keys` changes the keys on all members, which save them in this file.
         #[setting(OrOff(File))]
         keyring_file: Option<PathBuf> = None,
-        /// Allows an address for gossip that other machines can reach without a key. Anyone who can
-        /// connect may then join the pool, receive all its events and send any.
+        /// Allows gossip without a key, at a `serf.bind` that other machines can reach. Anyone who can connect may then
+        /// join the pool, receive all its events and send any.
         #[setting(Switch)]
         insecure: bool = false,
         /// Secret with which clients of `serf.rpc_addr` must authenticate. Prefer
@@ -70,8 +70,8 @@ section! {
         /// it.
         #[setting(OrOff(File))]
         rpc_auth_file: Option<PathBuf> = None,
-        /// Allows an address in `serf.rpc_addr` that other machines can reach without a secret.
-        /// Anyone who can connect may then control this member of the pool.
+        /// Allows the RPC interface without a secret, at a `serf.rpc_addr` that other machines can reach. Anyone who
+        /// can connect may then control this member of the pool.
         #[setting(Switch)]
         rpc_insecure: bool = false,
         /// Timing of gossip: `lan` for one network, `wan` for distant networks, `local` for a

@@ -1,9 +1,9 @@
 use tidings_settings::{Count, Switch, section};
 
 section! {
-    /// Whether this agent is a server: one of several that store the same timeline. An agent that
-    /// is not a server stores a timeline of its own, or is a relay if servers are configured: see
-    /// `[relay]`.
+    /// A server stores the timeline together with the other servers of its cluster. An agent that is not a server runs
+    /// alone, with a timeline of its own. If such an agent is given the addresses of servers, it becomes a relay
+    /// instead: see `[relay]`.
     #[section(server)]
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct ServerConfig {
@@ -12,9 +12,9 @@ section! {
         /// that timeline becomes a cluster of one server, which others can join.
         #[setting(Switch, flag("--server"))]
         enabled: bool = false,
-        /// Number of servers without data that form a new cluster once all of them see each other.
-        /// Set the same value on all of them. 1 creates a cluster of one server, which others can
-        /// join. 0 only joins existing clusters. Ignored once the server belongs to a cluster.
+        /// Number of new servers that form a cluster together, as soon as all of them can reach each other. Set the
+        /// same value on all of them. With 1, the server creates a cluster alone, which others can join. With 0, it
+        /// only joins an existing cluster. Ignored once the server belongs to a cluster.
         #[setting(Count(0..=BOOTSTRAP_EXPECT_MAX), flag("--bootstrap-expect"))]
         bootstrap_expect: u64 = 0,
         /// Whether the server joins the cluster without a vote. It replicates the timeline, and

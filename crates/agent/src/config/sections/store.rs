@@ -21,10 +21,10 @@ section! {
         /// publishing is rejected with 507, so that accepted events can still be written.
         #[setting(Size(16 * MIB..=TIB))]
         reserve_bytes: u64 = DiskLimits::default().free_reserve,
-        /// Size of the log since the last snapshot at which the server takes a new snapshot and
-        /// deletes the log before it. If the state is larger, its size counts instead. This also
-        /// limits how much of the log is replayed at startup. Entries count with their size before
-        /// compression.
+        /// When the Raft log has grown by this size since the last snapshot, the server takes a new snapshot and
+        /// deletes the log before it. If the state is larger than this, the server waits until the log has grown by the
+        /// size of the state. This also limits how much of the log is replayed at startup. Entries count with their
+        /// size before compression.
         #[setting(Size(MIB..=64 * GIB))]
         snapshot_log_bytes: u64 = DiskLimits::default().snapshot_log_bytes,
         /// Whether large entries of the log are compressed, so that a busy server writes less.
@@ -39,9 +39,9 @@ section! {
         /// directory to format 3, permanently. `"none"` compresses no further segments.
         #[setting(HISTORY_COMPRESSIONS)]
         history_compression: HistoryCompression = DiskLimits::default().history_compression,
-        /// Size of the newest part of the history, which stays plain and is the fastest to read. 0
-        /// compresses every sealed segment. The server takes a snapshot before it compresses frames
-        /// that the last one does not cover.
+        /// Size of the newest part of the history, which stays uncompressed and is the fastest to read. With 0, the
+        /// server compresses every sealed segment. Before it compresses frames that are newer than its last snapshot,
+        /// it takes a new snapshot.
         #[setting(Size(0..=1024 * TIB))]
         plain_history_bytes: u64 = DiskLimits::default().plain_history_bytes,
         /// Memory for the indexes that searches and counts use. With too little, they load indexes

@@ -23,10 +23,9 @@ section! {
         /// Streams open at the same time. Further ones are answered with 503.
         #[setting(Count(1..=1_000_000), reloadable)]
         streams_max: u64 = Api::default().streams_max,
-        /// Streams that one token may have open at the same time, or one address if the requests
-        /// have no token of their own. Further ones are answered with 503. `"auto"` is half of
-        /// `stream.streams_max`, without a limit for loopback addresses, which all clients of a
-        /// proxy on this machine have.
+        /// Streams that one token may have open at the same time, or one address if the requests have no token of their
+        /// own. Further ones are answered with 503. `"auto"` is half of `stream.streams_max`, and does not limit
+        /// loopback addresses, because all clients of a proxy on this machine share such an address.
         #[setting(OrOff(OrAuto(Count(1..=1_000_000))), reloadable)]
         streams_per_client_max: Option<Option<usize>> = Some(None),
         /// Number of `topic=` parameters in one request.

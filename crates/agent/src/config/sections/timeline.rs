@@ -12,11 +12,11 @@ section! {
     #[section(timeline)]
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct TimelineConfig {
-        /// Memory for the entries of the state, each with 400 bytes of overhead, and for webhooks
-        /// and event types. Changes that would need more are answered with 507; events are still
-        /// accepted, and entries can be deleted. Webhooks and their progress may take a quarter
-        /// more. The leader's setting counts, so set the same value on all servers. `"auto"` allows
-        /// a third of the memory that the agent can use.
+        /// Memory for the entries of the state, for webhooks and for event types. Each entry counts with 400 bytes of
+        /// overhead. At the limit, the server rejects changes that need more memory with 507, but it still accepts
+        /// events and deletes entries. Webhooks and their progress may exceed the limit by a quarter. The leader's
+        /// setting counts, so set the same value on all servers. `"auto"` allows a third of the memory that the agent
+        /// can use.
         #[setting(OrAuto(Size(MIB..=16 * TIB)), reloadable)]
         state_bytes_max: Option<u64> = None,
         /// Number of event ids that are remembered to detect repeats. A repeated event is not

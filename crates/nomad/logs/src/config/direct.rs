@@ -48,7 +48,8 @@ pub struct DirectConfig {
     /// File with further headers, one `name: value` in each line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub headers_file: Option<PathBuf>,
-    /// PEM file with CA certificates, or with the target's self-signed certificate. By default the system's.
+    /// PEM file with CA certificates, or with the target's self-signed certificate. By default, the collector trusts
+    /// the system's CA certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls_ca: Option<PathBuf>,
     /// PEM file with a client certificate, if the target requires one.
@@ -77,8 +78,8 @@ pub struct DirectConfig {
     /// and OTLP, otherwise 1 MiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_line_bytes: Option<usize>,
-    /// Largest request; only a single long line may exceed it. If the server rejects it as too large, requests are
-    /// smaller for a while.
+    /// Largest size of a request to the target, in bytes. Only a request with a single long line may exceed it. If the
+    /// target rejects a request as too large, the collector sends smaller ones for a while.
     #[serde(default = "default_batch_bytes")]
     pub batch_bytes: usize,
     /// How long lines are still sent after a request to stop. In a task of Nomad, keep it below `kill_timeout`, which

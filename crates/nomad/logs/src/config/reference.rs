@@ -73,7 +73,7 @@ fn defaults_are_written_as_in_a_configuration_file() {
     for row in [
         "| `write_interval` | `\"1200ms\"` | Shortest",
         "| `fields` | `[\"stream\"]` | Optional",
-        "| `lines` | `50` | Lines",
+        "| `lines` | `50` | Number of lines",
         "| `to` | required | The target",
         "| `templates` |  | Directory",
     ] {

@@ -28,7 +28,7 @@ pub struct Config {
     /// Directory for Vector's configuration. Without it, Vector is not used.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub out: Option<PathBuf>,
-    /// Directory for the collector's own state, which collectors cannot share.
+    /// Directory for the collector's own state. Each collector needs a directory of its own.
     pub data_dir: PathBuf,
     /// [Structure](../guides/logs.md#layouts) of Vector's configuration: `per-task`, `table` or `table-memory`.
     #[cfg_attr(test, schemars(with = "String"))]
@@ -38,20 +38,21 @@ pub struct Config {
     pub format: ConfigFormat,
     /// Shortest time for which a finished task stays in the configuration.
     pub remove_delay: TimeSpan,
-    /// Without `vector_data_dir`: how long a finished task's files must be unchanged to count as read.
+    /// How long the files of a finished task must stay unchanged before the collector assumes that Vector has read
+    /// them. It applies only without `vector_data_dir`, whose checkpoints show what Vector has read.
     pub quiet: TimeSpan,
-    /// How often all allocations are listed, in addition to Nomad's events. Without events, each change causes a list,
-    /// which costs Nomad more.
+    /// How often the collector lists all allocations, in addition to following Nomad's events. If it cannot follow the
+    /// events, it lists the allocations after every change, which puts more load on Nomad.
     pub refresh: TimeSpan,
-    /// Shortest time between two changes of Vector's configuration. `--watch-config` waits until nothing has changed
-    /// for a second, so a shorter time needs `vector_pid_file`.
+    /// Shortest time between two changes of Vector's configuration. With `--watch-config`, Vector reloads only after
+    /// its files have stayed unchanged for a second. For a shorter interval, set `vector_pid_file`.
     pub write_interval: TimeSpan,
     /// Vector's `data_dir`, which contains its checkpoints.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub vector_data_dir: Option<PathBuf>,
     /// Runs `vector validate` before each change, if Vector is installed on this machine.
     pub check: bool,
-    /// List of your own Vector files, which `check` needs as well.
+    /// Your own configuration files of Vector, which `check` validates together with the generated ones.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub vector_config: Vec<PathBuf>,
     /// File with the process ID of Vector, which receives SIGHUP after each change.
@@ -63,7 +64,7 @@ pub struct Config {
     /// Listen address for `/health` and `/metrics`. Without it, no port is opened.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub listen: Option<String>,
-    /// Allows a listen address that other machines can reach.
+    /// Allows an address in `listen` that other machines can reach.
     pub listen_insecure: bool,
     /// Addresses of Nomad, separated by commas. By default `NOMAD_ADDR`, or Nomad's API socket in a task with a token.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -77,7 +78,8 @@ pub struct Config {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<String>"))]
     pub events_from: Option<SecretUrl>,
-    /// Patterns for namespaces: `team-*` includes, `!team-a` excludes. Without any, all are collected.
+    /// Patterns for the namespaces whose tasks are collected: `team-*` includes namespaces, and `!team-a` excludes one.
+    /// With an empty list, all namespaces are collected.
     pub namespaces: Vec<String>,
     /// Patterns for job IDs, as in `namespaces`.
     pub jobs: Vec<String>,
@@ -85,8 +87,9 @@ pub struct Config {
     pub drivers: Vec<String>,
     /// Collects only tasks with `logs_enabled = "true"` in their `meta`.
     pub opt_in: bool,
-    /// Optional fields of each line: `stream`, `job_type`, `job_version`, `parent_job`, `parent_job_name` (the same),
-    /// `datacenter`, `node_id`, `alloc_name`, `alloc_index`, `driver`, `tags` (of the task's services).
+    /// Optional fields of each line: `stream`, `job_type`, `job_version`, `parent_job`, `parent_job_name` (another name
+    /// for `parent_job`), `datacenter`, `node_id`, `alloc_name`, `alloc_index`, `driver`, `tags` (of the task's
+    /// services).
     #[cfg_attr(test, schemars(with = "Vec<String>"))]
     pub fields: Vec<OptionalField>,
     /// Keys of the job's `meta` to add, as `.nomad.meta.KEY`. Variables such as `${NOMAD_ALLOC_INDEX}` are replaced.
@@ -103,9 +106,10 @@ pub struct Config {
     /// Without Vector: total size of deleted files that stay open until the target has accepted them. They still use
     /// disk space.
     pub max_deleted_bytes: u64,
-    /// Where events about [lost lines](../guides/logs.md#lost-lines) and last lines go: addresses of tidings agents, separated by
-    /// commas, or the absolute path of an [events socket](../guides/events-socket.md). By default the agent that runs the
-    /// collector, or else `events_from`.
+    /// Where the collector publishes its events about [lost lines](../guides/logs.md#lost-lines) and about the last
+    /// lines of failed tasks. The value is a list of addresses of tidings agents, separated by commas, or the absolute
+    /// path of an [events socket](../guides/events-socket.md). By default, the collector uses the agent that runs it,
+    /// or else the one in `events_from`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<String>"))]
     pub gaps_to: Option<SecretUrl>,

@@ -13,17 +13,20 @@ const EVENTS_PER_MINUTE_MAX: usize = 6_000;
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct LastLinesConfig {
-    /// Lines of each stream, at most 1,000.
+    /// Number of lines to publish from standard output and from standard error: for each stream, at most 1,000.
     pub lines: usize,
-    /// Size of each stream's lines, at most 32 KiB. A longer last line loses its beginning.
+    /// Size of the published lines of standard output, and of those of standard error, at most 32 KiB. A longer last
+    /// line loses its beginning.
     pub bytes: usize,
-    /// Events of this node, at most 6,000. As many can be published at once.
+    /// Number of events with last lines that the collector publishes in a minute for this node, at most 6,000. After a
+    /// quiet minute, it may publish that many at once.
     pub events_per_minute: usize,
     /// Whether to [replace credentials](../operating/secrets.md) by digests. Without a value, they are replaced unless an earlier
     /// release has collected last lines in this data directory.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hide_credentials: Option<bool>,
-    /// Regular expressions whose matches are replaced by digests. If one has groups, only these are replaced.
+    /// Regular expressions whose matches are replaced by digests. If an expression has capture groups, only the text of
+    /// the groups is replaced.
     pub hide_patterns: Vec<String>,
 }
 
