@@ -87,7 +87,7 @@ const SMALL_PROGRAM: &str = r#"
     int main(int count, char **arguments) {
         if (count == 4)
             return mkdir(arguments[3], 0755) || chdir(arguments[3]) || !fopen("tidings.1", "w");
-        puts("tidings 1.2.3");
+        puts("tidings 1.2.3 (0123456789ab)");
     }"#;
 
 /// Compiles the small program in a folder.

@@ -44,6 +44,8 @@ test("members and servers are listed", async () => {
   await page.getByText("No member has this text").waitFor();
   await page.getByRole("link", { name: "Servers" }).click();
   await page.getByRole("cell", { name: "leader" }).waitFor();
+  const { Version, Commit } = await (await fetch(`${agent}/v1/status`)).json();
+  await page.getByText(`runs tidings ${Version}${Commit === undefined ? "" : ` (${Commit})`}.`).waitFor();
   await page.done();
 });
 

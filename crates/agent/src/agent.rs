@@ -135,6 +135,8 @@ impl Agent {
             node = listening.node,
             data_dir = %path.display(),
             guarded = has_token,
+            version = env!("CARGO_PKG_VERSION"),
+            commit = config.node.commit,
             "the agent has started"
         );
         Ok(Agent {

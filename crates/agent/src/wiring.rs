@@ -139,6 +139,7 @@ pub(crate) fn api_config(config: &Config, token: Option<&TokenText>) -> ApiConfi
     let mut api = ApiConfig {
         node_name: config.node.name.clone(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
+        commit: config.node.commit.map(str::to_owned),
         limits: config.limits.event.clone(),
         delivery: allowed(config),
         links: config.links.all(),

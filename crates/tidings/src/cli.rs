@@ -39,6 +39,7 @@ use crate::logs::LogsVerb;
 use crate::options::connection::Connection;
 use crate::program::completions::CompletionsArgs;
 use crate::program::man::ManArgs;
+use crate::program::version;
 use crate::serf::PoolVerb;
 use crate::sinks::counter::CounterVerb;
 use crate::sinks::inbox::InboxVerb;
@@ -135,7 +136,7 @@ const VERBS_WITH_NAMESPACE: [&str; 10] = [
 #[derive(Debug, Parser)]
 #[command(
     name = "tidings",
-    version,
+    version = version::with_commit(),
     propagate_version = true,
     arg_required_else_help = true,
     help_template = help_template(),
@@ -671,13 +672,14 @@ Examples:
   tidings man | man -l -
   tidings man --out /usr/share/man/man1")]
     Man(ManArgs),
-    /// Print the version
+    /// Print the version of this program, and its commit
     #[command(after_help = "\
 Examples:
   tidings version
   tidings version --output json
 
-The JSON has the Version.")]
+`tidings status` shows the version of an agent.
+The JSON has the Version, and the Commit, which is null if the sources came without it.")]
     Version(OutputArgs),
 }
 

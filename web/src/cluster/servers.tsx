@@ -1,5 +1,6 @@
 import type { JSX } from "preact";
 
+import { useAnswer } from "../api/answer";
 import type { Api } from "../api/api";
 import { usePolling } from "../api/polling";
 import { Badge, type Column, PolledContent, Table } from "../controls/table";
@@ -88,6 +89,20 @@ export function Servers({ api }: { api: Api }): JSX.Element {
           );
         }}
       </PolledContent>
+      <AgentVersion api={api} />
     </main>
+  );
+}
+
+/** The version of the agent that serves this page. Every token may read it. */
+function AgentVersion({ api }: { api: Api }): JSX.Element | null {
+  const { body: status } = useAnswer<{ Node: string; Version: string; Commit?: string }>(api, "/v1/status", {});
+  if (status === undefined) return null;
+  const commit = status.Commit === undefined ? "" : ` (${truncate(status.Commit, 40)})`;
+  return (
+    <p class="faint padded">
+      This page comes from {truncate(status.Node, 128)}, which runs tidings {truncate(status.Version, 40)}
+      {commit}.
+    </p>
   );
 }

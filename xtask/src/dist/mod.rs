@@ -45,7 +45,7 @@ struct Options {
 
 /// What all packages have in common.
 struct Release {
-    /// Such as `0.1.0`.
+    /// Such as `1.0.0`.
     version: String,
     /// As Debian and container images name it: `amd64`.
     architecture: &'static str,

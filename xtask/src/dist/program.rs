@@ -135,11 +135,12 @@ impl Program {
         })
     }
 
-    /// What it prints for `--version`, without its name.
+    /// What it prints for `--version`, without its name and its commit.
     pub fn version(&self) -> Result<String> {
         let text = self.output(&["--version"])?;
         let version = text.trim().strip_prefix("tidings ");
         Ok(version
+            .and_then(|version| version.split(' ').next())
             .with_context(|| format!("no version in {text:?}"))?
             .to_owned())
     }

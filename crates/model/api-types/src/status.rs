@@ -13,13 +13,17 @@ use crate::status_sections::{FollowerSection, PoolSection, Section};
 
 /// The status of an agent. Components of the agent add sections: `Pool`, `Gluster`, `Nomad`, `Socket`, `HistoryIndex`
 /// and others. A relay has `Spool` and `Relay` instead of the fields of servers. A caller without the right `agents`
-/// gets only `Version`, `Node`, `Region`, `Ready` and the ID of the timeline.
+/// gets only `Version`, `Commit`, `Node`, `Region`, `Ready` and the ID of the timeline.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Status"))]
 #[serde(rename_all = "PascalCase", default)]
 pub struct AgentStatus {
-    /// The version of tidings.
+    /// The version of tidings, such as `1.0.0`. The versions 0.2.0 and 0.3.0 report `0.1.0`.
     pub version: String,
+    /// The first 12 digits of the git commit that the agent was built from. Missing before version 1.0.0, and if the
+    /// build could not find the commit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub commit: Option<String>,
     /// The agent's name.
     pub node: String,
     /// The agent's region.

@@ -1,4 +1,4 @@
-//! The command line of the binary, without an agent.
+//! The command line of the binary, mostly without an agent.
 
 use std::io::{BufRead as _, BufReader};
 use std::net::TcpListener;
@@ -22,6 +22,25 @@ fn unused_address() -> String {
     // The port stays bound until the process ends, so that nothing else gets it.
     std::mem::forget(socket);
     address
+}
+
+/// Cargo passes the variable of `build.rs` to the tests of the package too.
+#[test]
+fn program_and_agent_show_the_version_with_the_commit() {
+    let version = env!("CARGO_PKG_VERSION");
+    let commit = Some(env!("BUILT_COMMIT")).filter(|it| !it.is_empty());
+    let suffix = commit.map(|it| format!(" ({it})")).unwrap_or_default();
+    for flag in ["--version", "version"] {
+        let printed = String::from_utf8(tidings(&[flag]).stdout).unwrap();
+        assert_eq!(printed, format!("tidings {version}{suffix}\n"));
+    }
+    let data = tempfile::tempdir().unwrap();
+    let agent = real_agent::Agent::start(data.path());
+    let printed = tidings(&["version", "--output", "json"]).stdout;
+    for json in [serde_json::from_slice(&printed).unwrap(), agent.status()] {
+        assert_eq!(json["Version"], version);
+        assert_eq!(json["Commit"].as_str(), commit);
+    }
 }
 
 #[test]

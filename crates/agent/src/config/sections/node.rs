@@ -22,6 +22,8 @@ section! {
     other_fields {
         /// Which release created that directory.
         installation: Installation,
+        /// The commit that the program was built from. The program sets it, so that a commit recompiles no library.
+        commit: Option<&'static str>,
     }
 }
 

@@ -18,6 +18,8 @@ pub struct ApiConfig {
     pub node_name: String,
     /// Version in `/v1/status` and `/v1/openapi.json`.
     pub version: String,
+    /// Commit in `/v1/status`. Default none.
+    pub commit: Option<String>,
     /// Region that clients of Nomad may name in `region=`. Default `global`, as in Nomad.
     pub region: String,
     /// Maximum size of events and transactions.
@@ -43,6 +45,7 @@ impl Default for ApiConfig {
         ApiConfig {
             node_name: String::from("tidings"),
             version: String::from(env!("CARGO_PKG_VERSION")),
+            commit: None,
             region: String::from("global"),
             limits: Limits::default(),
             http: HttpConfig::default(),

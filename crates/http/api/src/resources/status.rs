@@ -51,6 +51,7 @@ pub(crate) async fn status(State(app): State<Arc<App>>, caller: Caller) -> ApiRe
 fn describe_briefly(app: &App, not_ready: Option<&str>) -> AgentStatus {
     AgentStatus {
         version: app.config.version.clone(),
+        commit: app.config.commit.clone(),
         node: app.config.node_name.clone(),
         region: app.config.region.clone(),
         ready: not_ready.is_none() && !app.shutdown.has_begun(),

@@ -13,6 +13,7 @@ use futures_util::StreamExt as _;
 use tidings_agent::{Agent, Demo, Layers, LoadedConfig, Logging, StopSignals, reloads};
 
 use crate::options::config_layers::config_layers;
+use crate::program::version;
 use crate::terminal::printable::printable;
 use banner::Protection;
 use demo::DemoArgs;
@@ -147,7 +148,8 @@ pub fn run(args: AgentArgs) -> anyhow::Result<ExitCode> {
     #[cfg(target_os = "linux")]
     crate::process::program_memory::limit_arenas();
     let layers = args.layers();
-    let loaded = layers.load()?;
+    let mut loaded = layers.load()?;
+    loaded.config.node.commit = version::commit();
     let demo = args.demo.demo(&loaded)?;
     let logging = Logging::install(&loaded.config.log).context("cannot initialize logging")?;
     loaded.log_warnings();
