@@ -19,7 +19,10 @@ fn main() {
     let archived = read_watched(Path::new(ARCHIVED_COMMIT)).and_then(abbreviate);
     let commit = archived.or_else(|| checked_out_commit().and_then(abbreviate));
     // `cargo run` passes the variable on to the agent, which would take a name with `TIDINGS_` for a setting.
-    println!("cargo::rustc-env=BUILT_COMMIT={}", commit.unwrap_or_default());
+    println!(
+        "cargo::rustc-env=BUILT_COMMIT={}",
+        commit.unwrap_or_default()
+    );
 }
 
 /// The beginning of a commit's ID, or `None` if the text is not an ID.
@@ -67,7 +70,10 @@ fn reftable_commit(git: &Path, common: &Path) -> Option<String> {
         read_watched(&folder.join("reftable/tables.list"));
     }
     let mut command = Command::new("git");
-    command.arg("--git-dir").arg(git).args(["rev-parse", "HEAD"]);
+    command
+        .arg("--git-dir")
+        .arg(git)
+        .args(["rev-parse", "HEAD"]);
     let printed = String::from_utf8(command.output().ok()?.stdout).ok()?;
     Some(printed.trim().to_owned())
 }

@@ -18,14 +18,17 @@ const LINKS: &str = "built-in-rules/src/generated";
 /// The path from [`LINKS`] back to `crates`.
 const FROM_LINKS: &str = "../../..";
 
-/// Writes the list of the built-in rules, the API's document and reference, and the references of the settings.
+/// Writes the list of the built-in rules, the API's document and reference, and the references of the settings and
+/// of the commands.
 pub fn write_all(workspace: &Workspace) -> Result<()> {
     link_rules(&workspace.path("crates"))?;
     // With the variable, the tests that compare these files write them instead.
     let types = "test --quiet -p tidings-api-types -p tidings-logs --lib committed_files";
     let mut settings = workspace.cargo_for_tests("test --test agent");
     settings.arg("reference::");
-    for mut tests in [workspace.cargo(types.split(' ')), settings] {
+    let mut commands = workspace.cargo_for_tests("test --bin tidings");
+    commands.arg("committed_files");
+    for mut tests in [workspace.cargo(types.split(' ')), settings, commands] {
         run(tests.env("TIDINGS_WRITE_REFERENCE", "1"))?;
     }
     Ok(())

@@ -66,7 +66,8 @@ pub use config::{
     HttpConfig, InboxesConfig, Layers, LimitsConfig, LinksConfig, LoadedConfig, LogConfig,
     LogFormat, LogLevel, NodeConfig, Origin, PEERS_ADDRESS_DEFAULT, PeersConfig, PoolProfile,
     Problem, RelayConfig, RetentionConfig, SERF_RPC_ADDRESS_DEFAULT, SerfConfig, ServerConfig,
-    SocketConfig, SpoolConfig, StoreConfig, StreamConfig, TimelineConfig, common_settings, reference, sample,
+    SocketConfig, SpoolConfig, StoreConfig, StreamConfig, TimelineConfig, common_settings,
+    reference, sample,
 };
 pub use credentials::certificates::check_certificates;
 pub use credentials::secret_file::{SecretFileError, check_secret_files};

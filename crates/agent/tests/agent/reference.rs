@@ -40,7 +40,9 @@ fn reference_page_contains_common_and_all_settings() {
         let begin = format!("<!-- {part}: written from crates/agent/src/config/sections -->\n");
         let end = format!("<!-- end of {part} -->\n");
         check_file("docs/reference/configuration.md", &expected, |text| {
-            let (before, rest) = text.split_once(&begin).expect("the page has the first mark");
+            let (before, rest) = text
+                .split_once(&begin)
+                .expect("the page has the first mark");
             let (settings, after) = rest.split_once(&end).expect("the page has the second mark");
             (
                 format!("{before}{begin}"),
@@ -56,7 +58,8 @@ fn twenty_common_settings_have_one_sentence_each() {
     let table = common_settings();
     let rows: Vec<&str> = table.lines().skip(2).collect();
     assert_eq!(rows.len(), 20, "a common setting does not exist:\n{table}");
-    let first = "| [`node.data_dir`](#node) | `\"/var/lib/tidings\"` | Directory for all stored data. |";
+    let first =
+        "| [`node.data_dir`](#node) | `\"/var/lib/tidings\"` | Directory for all stored data. |";
     assert_eq!(rows[0], first);
 }
 

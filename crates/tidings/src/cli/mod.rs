@@ -1,5 +1,8 @@
 //! The command line of `tidings`: all verbs and the options that they share.
 
+#[cfg(test)]
+mod reference;
+
 use std::ffi::OsString;
 use std::fmt::Write as _;
 
@@ -47,34 +50,27 @@ use crate::sinks::listen::ListenArgs;
 use crate::sinks::webhook::WebhookVerb;
 use crate::terminal::output::OutputArgs;
 
-/// The verbs by subject, in the order in which the help lists them.
-const VERB_GROUPS: [(&str, &[&str]); 7] = [
+/// The verbs in the order in which the help and the reference list them: those of everyday use, then the others by subject.
+const VERB_GROUPS: [(&str, &[&str]); 8] = [
     (
-        "Events and state",
+        "Everyday use",
         &[
-            "stream",
-            "history",
-            "count",
-            "publish",
-            "emit",
-            "top",
-            "incident",
-            "explain",
-            "diff",
-            "state",
-            "catalog",
-            "reporters",
-            "erase",
-            "mcp",
+            "incident", "explain", "history", "count", "diff", "stream", "top", "state", "publish",
+            "status", "agent",
         ],
     ),
     (
-        "Agents and servers",
+        "More about events",
+        &["catalog", "reporters", "emit", "mcp"],
+    ),
+    (
+        "Webhooks, inboxes and alerts",
+        &["webhook", "deliveries", "listen", "inbox", "counter"],
+    ),
+    (
+        "Servers and their data",
         &[
-            "agent",
             "config",
-            "hide",
-            "status",
             "server",
             "retention",
             "snapshot",
@@ -83,10 +79,9 @@ const VERB_GROUPS: [(&str, &[&str]); 7] = [
             "rebuild",
         ],
     ),
-    ("Access", &["token", "policy", "issuer", "app", "tls"]),
     (
-        "Webhooks, inboxes and alerts",
-        &["webhook", "deliveries", "listen", "inbox", "counter"],
+        "Access and secrets",
+        &["token", "policy", "issuer", "app", "tls", "hide", "erase"],
     ),
     (
         "Pool of members (Serf)",
@@ -142,7 +137,9 @@ const VERBS_WITH_NAMESPACE: [&str; 10] = [
     help_template = help_template(),
     after_help = "\
 Examples:
-  tidings agent --dev          start a development server
+  tidings agent --dev --demo   start a development server with a day of invented events
+  tidings incident list        show what is broken
+  tidings history --since 1h   show what has happened
   tidings stream               follow events
   tidings publish Deploy Started --key web --payload '{\"version\":7}'
 
@@ -251,7 +248,7 @@ fn help_template() -> String {
 /// The verbs of `tidings`.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Run an agent
+    /// Run an agent: a server that stores the timeline, or a relay
     #[command(after_help = "\
 Examples:
   tidings agent --dev
@@ -269,7 +266,7 @@ Examples:
   tidings hide web.stderr.0 --source last-lines
 
 This needs no agent, and changes no file. Its digests have a random key, so they differ from those
-on a timeline. LINE counts within the value at PATH, or within a text.
+on a timeline. The column LINE is the line within the value at PATH, or within a plain text.
 The JSON has Source, and Hidden with Object, Path, Line, Kind and Reason; --print adds Results.")]
     Hide(HideArgs),
     /// Publish one event, or many from a file
@@ -304,11 +301,12 @@ Examples:
   tidings stream --from snapshot --count 10
 
 After a lost connection, the stream resumes without losing or repeating an event.
-It ends one second after --until, where 18:00 means today, even if that is still to come.
-A past --until without a start begins at the oldest event. Unlike --since, --from TIME only
-finds a place on the timeline, and shows every event after it.")]
+With --until, the stream ends one second after that time. There, 18:00 means today, even if it is
+still to come. If --until is in the past and you give no start, the stream begins at the oldest event.
+--since TIME hides events with an earlier time. --from TIME only chooses where the stream begins,
+and shows every event after that place.")]
     Stream(StreamArgs),
-    /// Print past events, and end
+    /// Print or search past events
     #[command(after_help = "\
 Examples:
   tidings history Job:web --since today
@@ -430,8 +428,8 @@ Examples:
   tidings retention show
   tidings retention confirm 17
 
-The values come from the configurations of the servers, and the longest applies. A change that
-keeps less is pending for a day, or until you confirm it."
+Each server has a retention in its configuration, and the one that keeps the most applies. A change
+that keeps less takes effect after a day, or when you confirm it."
     )]
     Retention(RetentionVerb),
     /// Send events to webhooks, programs, files, NATS or Kafka
@@ -575,8 +573,9 @@ Examples:
   tidings erase --topic Signup --since 30d --field user.email --reason 'request 1207' --yes
   tidings erase status
 
-This shows what would change, and asks. It cannot be undone, and needs the right erase. Rotate a
-secret first: erasing does not reach those who have read it. The text is never stored or logged.
+This shows what would change, and asks you to confirm. It cannot be undone, and the token needs the
+right `erase`. Rotate a leaked secret first, because subscribers may already have a copy of it.
+The text to erase is never stored or logged.
 
 Indexes and a text apply to all namespaces that the token may read, unless you add --namespace.
 Ctrl-C is safe: run the command again to erase what is left.
@@ -791,7 +790,7 @@ mod tests {
 
     #[test]
     fn json_of_every_verb_is_documented() {
-        let page = include_str!("../../../docs/reference/command-line.md");
+        let page = include_str!("../../../../docs/reference/command-line.md");
         let (_, section) = page.split_once("## Output for programs").unwrap();
         let is_named = |name: &str| section.contains(&format!("`{name}`"));
         for_each_verb(&mut |verb, path| {
@@ -838,6 +837,16 @@ mod tests {
         listed.sort_unstable();
         verbs.sort_unstable();
         assert_eq!(listed, verbs);
+    }
+
+    #[test]
+    fn help_begins_with_the_verbs_of_everyday_use() {
+        let help = command().render_help().to_string();
+        let first_group = help.split("\n\n").nth(2).unwrap();
+        assert!(
+            first_group.starts_with("Everyday use:\n  incident "),
+            "{help}"
+        );
     }
 
     #[test]
