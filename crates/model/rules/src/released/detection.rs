@@ -1,4 +1,4 @@
-//! Decides which syntax the author of a rule or a link has used. `docs/operating/upgrading.md` describes the result.
+//! Decides which syntax the author of a rule or a link has used: see `docs/reference/details/earlier-syntax.md`.
 
 use serde_json::Value;
 

@@ -1,4 +1,4 @@
-//! The released syntaxes, compared with their translations in `docs/operating/upgrading.md`, and the stored form of rules.
+//! The released syntaxes, compared with their translations in `docs/reference/details/earlier-syntax.md`, and the stored form of rules.
 
 use proptest::prelude::*;
 use proptest::sample::select;
