@@ -104,6 +104,17 @@ impl ValueFilter {
         self.fields.iter().any(|it| it.field == *field)
     }
 
+    /// The fields of which it has values.
+    pub fn fields(&self) -> impl Iterator<Item = &GroupField> {
+        self.fields.iter().map(|it| &it.field)
+    }
+
+    /// Whether events can match in which a field has this value, as [`GroupField::push_value`] writes it.
+    pub fn accepts(&self, field: &GroupField, json: &[u8]) -> bool {
+        let mut fields = self.fields.iter().filter(|it| it.field == *field);
+        fields.all(|it| it.accepts(json))
+    }
+
     /// The same filter without the values of this field.
     pub fn without(&self, field: &GroupField) -> ValueFilter {
         let mut filter = self.clone();
@@ -113,8 +124,7 @@ impl ValueFilter {
 
     /// Whether events that are about this node can match. No [`Condition`] covers that.
     pub fn accepts_node(&self, node: &str) -> bool {
-        let mut fields = self.fields.iter().filter(|it| it.field == GroupField::Node);
-        fields.all(|it| it.accepts(&json_of(node)))
+        self.accepts(&GroupField::Node, &json_of(node))
     }
 
     pub(crate) fn matches(&self, event: &EventView<'_>, rules: &Rules) -> bool {

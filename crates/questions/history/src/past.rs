@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use tidings_encoding::{EventView, FrameView};
+use tidings_filter::GroupField;
 use tidings_timeline::{HistoryError, HistoryReader};
 
 use crate::index::Indexes;
@@ -50,6 +51,14 @@ impl Past {
         each: impl FnMut(&EventView<'_>) -> ControlFlow<()>,
     ) -> Result<Searched, HistoryError> {
         scan_events(self.walk(question, limit), question, each)
+    }
+
+    /// Lets the indexer complete the columns of those of these fields that are in the payload.
+    pub(crate) fn record_asked<'a>(&self, fields: impl Iterator<Item = &'a GroupField>) {
+        if let Some(indexes) = &self.indexes {
+            let of_payload = fields.filter(|it| matches!(it, GroupField::Payload(_)));
+            of_payload.for_each(|field| indexes.record_asked(field));
+        }
     }
 
     pub(crate) fn walk<'a>(&'a self, question: &'a Question, limit: &'a Limit) -> Walk<'a> {

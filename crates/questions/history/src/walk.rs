@@ -100,10 +100,6 @@ impl<'a> Walk<'a> {
         self
     }
 
-    pub(crate) fn plan(&self) -> &Plan<'a> {
-        &self.plan
-    }
-
     /// The first frame that a walk from the oldest frame has not searched yet.
     pub(crate) fn position(&self) -> Index {
         self.rest.start

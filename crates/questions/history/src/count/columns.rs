@@ -1,210 +1,277 @@
-//! Counts events from the columns of an index, without reading them.
+//! Counts events from the columns of an index, and reads only those of which it does not know enough.
 
 use std::collections::HashMap;
 use std::ops::Range;
+use std::sync::Arc;
 
 use fixedbitset::FixedBitSet;
 use foldhash::fast::RandomState;
-use tidings_encoding::Index;
-use tidings_filter::{Condition, GroupField, Needle};
+use tidings_encoding::{EventView, Index};
+use tidings_filter::{Filter, GroupField};
 
+use super::cells::Cells;
 use super::steps::Steps;
 use super::table::{Grouping, Table};
-use crate::index::{Chunk, Column, FrameColumn, PartReader, Plan, Shape, Unusable};
+use crate::index::{Column, FieldValues, FrameColumn, PartReader, Plan, Shape, Shapes, Unusable};
+use crate::question::Question;
 
-/// Up to this many combinations of group, node and step are counted in an array; more in a hash table.
-const DENSE_CELLS_MAX: u64 = 1 << 17;
-
-/// The events of a part that match for certain, and the columns with their group and step.
-pub(super) struct ColumnCount {
-    events: FixedBitSet,
-    frames: FrameColumn,
-    shapes: Column,
-    /// The distinct combinations of the grouping's values among the part's shapes.
-    kinds: Vec<Kind>,
-    kind_of_shape: Vec<u32>,
-    /// Empty unless the grouping has the node.
-    nodes: Column,
-    node_values: Vec<Vec<u8>>,
-    /// Seconds after `seconds.start`. Empty without steps.
-    times: Column,
-    seconds: Range<i64>,
+/// What a count needs of each part.
+pub(super) struct CountPlan<'a> {
+    plan: Plan<'a>,
+    filter: &'a Filter,
+    groupings: &'a [Grouping],
+    /// Those of the filter's values, and then those of the groupings, that need a [`FieldValues`].
+    value_fields: Vec<&'a GroupField>,
 }
 
-/// The value of each field of the grouping, as JSON. That of the node is empty.
-type Kind = Vec<Vec<u8>>;
+/// The events of a part that match for certain, and the columns with their groups and steps.
+pub(super) struct ColumnCount<'a> {
+    plan: &'a CountPlan<'a>,
+    /// They match unless `values` rule them out.
+    events: FixedBitSet,
+    /// Those of them that lack one of `values`, until they are read.
+    unread: FixedBitSet,
+    has_learned: bool,
+    values: Vec<FieldValues<'a>>,
+    frames: FrameColumn,
+    shapes: Arc<Shapes>,
+    shape_column: Column,
+    /// Empty unless a grouping has the node.
+    nodes: Column,
+    node_names: Arc<Vec<String>>,
+    /// Seconds after `first_second`. Empty without steps.
+    times: Column,
+    first_second: i64,
+}
 
-impl ColumnCount {
-    /// Divides the matching events in `frames` into those that the index can count, and frames that must be read.
-    pub(super) fn new(
-        part: &PartReader<'_>,
-        plan: &Plan<'_>,
-        frames: &Range<Index>,
-        grouping: &Grouping,
-    ) -> Result<(Option<ColumnCount>, Vec<Index>), Unusable> {
-        let needs_rules = |field: &_| {
-            matches!(
-                field,
-                GroupField::Severity | GroupField::Node | GroupField::Change
-            )
-        };
-        let has_values = grouping
-            .by
-            .iter()
-            .all(|it| is_in_columns(it) || presence_of(it).is_some());
-        if !has_values {
-            return Ok((None, part.possible_frames(plan, frames)?));
-        }
-        let mut plan = plan.clone();
-        plan.uses_derived_values = grouping.by.iter().any(needs_rules);
-        let Some(mut selection) = part.select(&plan, frames)? else {
-            return Ok((None, Vec::new()));
-        };
-        // Only events that can have a field of the payload are read. The others count as null.
-        let presences: Vec<_> = grouping.by.iter().filter_map(presence_of).collect();
-        if !presences.is_empty() {
-            plan.require(Condition::Any(presences));
-            if let Some(with_field) = part.select(&plan, frames)? {
-                selection.uncertain.union_with(&with_field.certain);
-                selection.uncertain.union_with(&with_field.uncertain);
-                selection.certain.difference_with(&selection.uncertain);
+impl<'a> CountPlan<'a> {
+    pub(super) fn new(question: &'a Question, groupings: &'a [Grouping]) -> CountPlan<'a> {
+        use GroupField::{Change, Node, Severity, Subject};
+        let filter = &question.filter;
+        let grouped = groupings.iter().flat_map(|it| &it.by);
+        let mut value_fields = Vec::new();
+        for field in filter.values().fields().chain(grouped.clone()) {
+            if !is_in_columns(field) && !value_fields.contains(&field) {
+                value_fields.push(field);
             }
         }
-        let frames = part.frames()?;
-        let to_read = frames.frames_of(&selection.uncertain);
-        let mut events = selection.certain;
-        // Reading a frame counts all its events.
-        frames.remove_frames(&mut events, &to_read);
-        if events.is_clear() {
-            return Ok((None, to_read));
+        let mut plan = Plan::new(question);
+        plan.leave_values_to_caller(&value_fields);
+        plan.uses_derived_values = (grouped.chain(value_fields.iter().copied()))
+            .any(|it| matches!(it, Change | Node | Severity | Subject));
+        CountPlan {
+            plan,
+            filter,
+            groupings,
+            value_fields,
         }
-        let mut count = ColumnCount {
-            events,
-            frames,
-            shapes: part.shape_column()?,
-            kinds: Vec::new(),
-            kind_of_shape: Vec::new(),
-            nodes: Column::default(),
-            node_values: vec![Vec::new()],
-            times: Column::default(),
-            seconds: part.seconds(),
+    }
+}
+
+impl<'a> ColumnCount<'a> {
+    /// Returns what can be counted from columns, and the frames that must be read.
+    pub(super) fn new(
+        part: &'a PartReader<'a>,
+        plan: &'a CountPlan<'a>,
+        frames: &Range<Index>,
+    ) -> Result<(Option<ColumnCount<'a>>, Vec<Index>), Unusable> {
+        let Some(selection) = part.select(&plan.plan, frames)? else {
+            return Ok((None, Vec::new()));
         };
-        count.find_kinds(&part.shapes()?.shapes, grouping);
-        if grouping.by.iter().any(|it| matches!(it, GroupField::Node)) {
-            count.nodes = part.node_column()?;
-            count.node_values = part.node_names()?.iter().map(|it| json_of(it)).collect();
+        let (mut events, mut to_read) = (selection.certain, selection.uncertain);
+        let (frames, mut values) = (part.frames()?, Vec::new());
+        if events.is_clear() {
+            return Ok((None, frames.frames_of(&to_read)));
         }
-        if grouping.steps.is_some() {
+        for field in &plan.value_fields {
+            let of_field = FieldValues::new(part, field, &plan.plan, &events)?;
+            apply_filter(plan.filter, &of_field, &mut events);
+            values.push(of_field);
+        }
+        let mut unread = FixedBitSet::with_capacity(events.len());
+        for of_field in &values {
+            unread.union_with(&of_field.unknown_of(&events));
+        }
+        to_read.union_with(&unread);
+        let to_read = frames.frames_of(&to_read);
+        let mut count = ColumnCount {
+            plan,
+            events,
+            unread,
+            has_learned: false,
+            values,
+            frames,
+            shapes: part.shapes()?,
+            shape_column: part.shape_column()?,
+            nodes: Column::default(),
+            node_names: Arc::default(),
+            times: Column::default(),
+            first_second: part.seconds().start,
+        };
+        if (plan.groupings.iter()).any(|it| it.by.contains(&GroupField::Node)) {
+            (count.nodes, count.node_names) = (part.node_column()?, part.node_names()?);
+        }
+        if plan.groupings.iter().any(|it| it.steps.is_some()) {
             count.times = part.time_column()?;
         }
         Ok((Some(count), to_read))
     }
 
-    fn find_kinds(&mut self, shapes: &[Shape], grouping: &Grouping) {
-        let mut known: HashMap<Vec<&str>, u32, RandomState> = HashMap::default();
-        for shape in shapes {
-            let texts = grouping.by.iter().map(|field| text_of(shape, field));
-            let kind = known.entry(texts.collect()).or_insert_with_key(|texts| {
-                let value = |(field, text): (&GroupField, &&str)| match field {
-                    GroupField::Change | GroupField::Payload(_) => text.as_bytes().to_vec(),
-                    _ => json_of(text),
-                };
-                self.kinds
-                    .push(grouping.by.iter().zip(texts).map(value).collect());
-                self.kinds.len() as u32 - 1
-            });
-            self.kind_of_shape.push(*kind);
-        }
+    /// The number of a frame's first event.
+    pub(super) fn first_event(&self, frame: Index) -> usize {
+        self.frames.first_event(frame)
     }
 
-    /// Adds the events of the frames before `end` to the table.
-    pub(super) fn add_before(mut self, end: Index, grouping: &Grouping, table: &mut Table) {
+    /// Records the values of an event that was read. Returns false if the columns will not count it.
+    pub(super) fn take_over(&mut self, number: usize, event: &EventView<'_>) -> bool {
+        if !self.unread.contains(number) {
+            return self.events.contains(number);
+        }
+        let rules = self.plan.filter.rules();
+        let is_known = (self.values.iter_mut()).all(|it| it.learn(number, event, rules));
+        self.unread.set(number, !is_known);
+        self.has_learned = true;
+        is_known
+    }
+
+    /// Adds the events of the frames before `end` to the table of each grouping.
+    pub(super) fn add_before(mut self, end: Index, cells: &mut Cells, tables: &mut [Table]) {
         self.events.remove_range(self.frames.first_event(end)..);
-        // Without steps, every event counts as at the part's first second.
-        let one_second = Steps::equal(1, self.seconds.start);
-        let steps = grouping.steps.as_ref().unwrap_or(&one_second);
-        let first_step = steps.of_second(self.seconds.start);
-        let step_count = match &grouping.steps {
-            Some(steps) => (steps.of_second(self.seconds.end) - first_step + 1) as u64,
-            None => 1,
-        };
-        let nodes = self.node_values.len() as u64;
-        let groups = self.kinds.len() as u64 * nodes;
-        let mut values = Vec::new();
-        let mut add = |step: u64, group: u64, count: u32| {
-            let mut of_kind = self.kinds[(group / nodes) as usize].iter();
-            grouping.join_values(&mut values, |field, values| {
-                values.extend_from_slice(match (field, of_kind.next()) {
-                    (GroupField::Node, _) | (_, None) => {
-                        &self.node_values[(group % nodes) as usize]
-                    }
-                    (_, Some(value)) => value,
-                });
-            });
-            table.add(&values, first_step + step as i64, u64::from(count));
-        };
-        if groups.saturating_mul(step_count) <= DENSE_CELLS_MAX {
-            let mut cells = vec![0_u32; (groups * step_count) as usize];
-            self.for_each_cell(steps, |step, group| {
-                cells[(step * groups + group) as usize] += 1;
-            });
-            for (cell, count) in (0..).zip(cells).filter(|(_, count)| *count > 0) {
-                add(cell / groups, cell % groups, count);
+        self.events.difference_with(&self.unread);
+        if self.has_learned {
+            for values in &mut self.values {
+                values.save();
+                apply_filter(self.plan.filter, values, &mut self.events);
             }
-        } else {
-            let mut cells: HashMap<(u64, u64), u32, RandomState> = HashMap::default();
-            self.for_each_cell(steps, |step, group| {
-                *cells.entry((step, group)).or_default() += 1;
-            });
-            for ((step, group), count) in cells {
-                add(step, group, count);
+        }
+        if self.events.is_clear() {
+            return;
+        }
+        cells.set_events(&self.events);
+        // One count by shapes serves all facets of their fields.
+        let (mut json, mut by_shape) = (Vec::new(), None);
+        for (grouping, table) in self.plan.groupings.iter().zip(tables) {
+            let counts = match grouping.steps.is_none() && grouping.by.iter().all(is_in_shapes) {
+                true => &*by_shape.get_or_insert_with(|| self.count_by_shape(cells)),
+                false => &self.count_by(grouping, cells),
+            };
+            for &(event, count) in counts {
+                grouping.join_values(&mut json, |field, json| self.push_value(field, event, json));
+                let second = || self.first_second + self.times.get(event) as i64;
+                let step = (grouping.steps.as_ref()).map_or(0, |steps| steps.of_second(second()));
+                table.add(&json, step, u64::from(count));
             }
         }
     }
 
-    /// Calls `each` for every event, with its step counted from the part's first, and its combination of kind and node.
-    fn for_each_cell(&self, steps: &Steps, mut each: impl FnMut(u64, u64)) {
-        let nodes = self.node_values.len() as u64;
-        let first_step = steps.of_second(self.seconds.start);
+    fn count_by_shape(&self, cells: &mut Cells) -> Vec<(usize, u32)> {
+        cells.join();
+        cells.divide(|events, numbers| {
+            (self.shape_column).gather(events, numbers, |shape| shape as u32);
+            self.shapes.shapes.len()
+        });
+        cells.counts()
+    }
+
+    fn count_by(&self, grouping: &Grouping, cells: &mut Cells) -> Vec<(usize, u32)> {
+        cells.join();
+        for field in &grouping.by {
+            cells.divide(|events, numbers| self.number_values(field, events, numbers));
+        }
+        if let Some(steps) = &grouping.steps {
+            cells.divide(|events, numbers| self.number_steps(steps, events, numbers));
+        }
+        cells.counts()
+    }
+
+    fn values_of(&self, field: &GroupField) -> Option<&FieldValues<'a>> {
+        self.values.iter().find(|it| it.field() == field)
+    }
+
+    /// Gives events with different values different numbers, see [`Cells::divide`].
+    fn number_values(&self, field: &GroupField, events: &[u32], numbers: &mut [u32]) -> usize {
+        if let Some(values) = self.values_of(field) {
+            let of_event = values.numbers();
+            for (number, event) in numbers.iter_mut().zip(events) {
+                *number = of_event[*event as usize].into();
+            }
+            return values.number_end();
+        }
+        if *field == GroupField::Node {
+            self.nodes.gather(events, numbers, |node| node as u32);
+            return self.node_names.len();
+        }
+        let mut known: HashMap<&str, u32, RandomState> = HashMap::default();
+        let mut of_shape = Vec::with_capacity(self.shapes.shapes.len());
+        for shape in &self.shapes.shapes {
+            let next = known.len() as u32;
+            of_shape.push(*known.entry(text_of(shape, field)).or_insert(next));
+        }
+        (self.shape_column).gather(events, numbers, |shape| of_shape[shape as usize]);
+        known.len()
+    }
+
+    /// The same for steps.
+    fn number_steps(&self, steps: &Steps, events: &[u32], numbers: &mut [u32]) -> usize {
+        let mut known: HashMap<i64, u32, RandomState> = HashMap::default();
         // Most events are in the same step as the one before, which saves a division.
-        let (mut step, mut seconds) = (0, 0..0);
-        let [mut times, mut shapes, mut node_numbers] = [Column::ZEROS; 3];
-        for chunk in Chunk::all_of(&self.events) {
-            self.times.decode(chunk, &mut times);
-            self.shapes.decode(chunk, &mut shapes);
-            self.nodes.decode(chunk, &mut node_numbers);
-            for at in chunk.places() {
-                let second = self.seconds.start + times[at] as i64;
-                if !seconds.contains(&second) {
-                    let number = steps.of_second(second);
-                    seconds = steps.first_second(number)..steps.first_second(number + 1);
-                    step = (number - first_step) as u64;
-                }
-                let kind = self.kind_of_shape[shapes[at] as usize];
-                each(step, u64::from(kind) * nodes + node_numbers[at]);
+        let (mut number, mut seconds) = (0, 0..0);
+        self.times.gather(events, numbers, |time| {
+            let second = self.first_second + time as i64;
+            if !seconds.contains(&second) {
+                (number, seconds) = number_step(steps, second, &mut known);
             }
+            number
+        });
+        known.len()
+    }
+
+    /// Appends what [`GroupField::push_value`] appends for the event.
+    fn push_value(&self, field: &GroupField, event: usize, json: &mut Vec<u8>) {
+        let of_shape = || {
+            let shape = &self.shapes.shapes[self.shape_column.get(event) as usize];
+            text_of(shape, field)
+        };
+        match (self.values_of(field), field) {
+            (Some(values), _) => json.extend_from_slice(values.json_of(event)),
+            (None, GroupField::Node) => {
+                GroupField::push_text(&self.node_names[self.nodes.get(event) as usize], json);
+            }
+            (None, GroupField::Change) => json.extend_from_slice(of_shape().as_bytes()),
+            (None, _) => GroupField::push_text(of_shape(), json),
         }
     }
 }
 
-pub(super) fn is_in_columns(field: &GroupField) -> bool {
-    use GroupField::{Change, Namespace, Node, Severity, Source, Topic, Type};
-    matches!(
-        field,
-        Change | Namespace | Node | Severity | Source | Topic | Type
-    )
+/// The number of a second's step among the `known` ones, and its seconds. Inlined, it would slow the loop over all events.
+#[cold]
+#[inline(never)]
+fn number_step(
+    steps: &Steps,
+    second: i64,
+    known: &mut HashMap<i64, u32, RandomState>,
+) -> (u32, Range<i64>) {
+    let (step, next) = (steps.of_second(second), known.len() as u32);
+    let seconds = steps.first_second(step)..steps.first_second(step + 1);
+    (*known.entry(step).or_insert(next), seconds)
 }
 
-/// What an event needs to have a field of the payload: the names with which its path begins. `None` for other fields.
-fn presence_of(field: &GroupField) -> Option<Condition> {
-    let GroupField::Payload(path) = field else {
-        return None;
-    };
-    let path = path.to_string();
-    let names = path.split('[').next()?.split('.').skip(1);
-    Some(Condition::All(
-        names.map(|it| Condition::Text(Needle::whole(it))).collect(),
-    ))
+/// Whether every index has the values of this field.
+pub(super) fn is_in_columns(field: &GroupField) -> bool {
+    is_in_shapes(field) || *field == GroupField::Node
+}
+
+fn is_in_shapes(field: &GroupField) -> bool {
+    use GroupField::{Change, Namespace, Severity, Source, Topic, Type};
+    matches!(field, Change | Namespace | Severity | Source | Topic | Type)
+}
+
+/// Removes the events of which a known value is excluded, or not included.
+fn apply_filter(filter: &Filter, values: &FieldValues<'_>, events: &mut FixedBitSet) {
+    let field = values.field();
+    if filter.values().has(field) {
+        values.retain(events, |json| filter.values().accepts(field, json));
+    }
 }
 
 fn text_of<'a>(shape: &'a Shape, field: &GroupField) -> &'a str {
@@ -216,13 +283,6 @@ fn text_of<'a>(shape: &'a Shape, field: &GroupField) -> &'a str {
         GroupField::Severity => shape.severity().as_str(),
         GroupField::Change if shape.is_change() => "true",
         GroupField::Change => "false",
-        GroupField::Payload(_) => "null",
         _ => "",
     }
-}
-
-fn json_of(text: &str) -> Vec<u8> {
-    let mut json = Vec::new();
-    GroupField::push_text(text, &mut json);
-    json
 }

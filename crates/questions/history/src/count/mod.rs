@@ -1,5 +1,6 @@
 //! Exact numbers of events, by groups and steps of time.
 
+mod cells;
 mod columns;
 mod steps;
 mod table;
@@ -11,7 +12,8 @@ use tidings_encoding::{EventView, FrameView, Index, Timestamp};
 use tidings_filter::GroupField;
 use tidings_timeline::HistoryError;
 
-use self::columns::{ColumnCount, is_in_columns};
+use self::cells::Cells;
+use self::columns::{ColumnCount, CountPlan, is_in_columns};
 pub use self::steps::Steps;
 use self::table::Table;
 pub use self::table::{CELLS_MAX, Group, Grouping};
@@ -103,37 +105,30 @@ impl Past {
             ..question.clone()
         };
         let mut tables: Vec<_> = groupings.iter().map(Table::new).collect();
-        let mut values = Vec::new();
-        let load = |part: &PartReader<'_>, plan: &Plan<'_>, frames: &Range<Index>| {
-            for grouping in groupings {
-                let _ = ColumnCount::new(part, plan, frames, grouping);
-            }
+        let (mut values, mut cells) = (Vec::new(), Cells::default());
+        let plan = CountPlan::new(question, groupings);
+        let load = |part: &PartReader<'_>, _: &Plan<'_>, frames: &Range<Index>| {
+            let _ = ColumnCount::new(part, &plan, frames);
         };
+        self.record_asked(groupings.iter().flat_map(|it| &it.by));
         let searched = self
             .walk(question, limit)
             .run(Some(&load), |walk, region| {
-                let prepare = |part| {
-                    let prepare = |it| ColumnCount::new(part, walk.plan(), &region.frames, it).ok();
-                    groupings.iter().map(prepare).collect::<Option<Vec<_>>>()
-                };
-                let prepared = region.part.as_ref().and_then(prepare);
+                let prepare = |part| ColumnCount::new(part, &plan, &region.frames).ok();
+                let (columns, frames) = region.part.as_ref().and_then(prepare).unzip();
+                let mut columns = columns.flatten();
                 let mut count_line = |line: &[u8]| {
                     let Ok(frame) = FrameView::parse_stored(line) else {
                         return Next::Continue;
                     };
-                    let needs_frame = |at: usize| {
-                        (prepared.as_ref())
-                            .is_none_or(|it| it[at].1.binary_search(&frame.index()).is_ok())
-                    };
-                    for event in frame.events().iter().filter(|it| question.matches(it)) {
-                        for at in (0..groupings.len()).filter(|at| needs_frame(*at)) {
-                            add_event(
-                                &mut tables[at],
-                                question,
-                                &groupings[at],
-                                event,
-                                &mut values,
-                            );
+                    let first = (columns.as_ref()).map_or(0, |it| it.first_event(frame.index()));
+                    for (number, event) in (first..).zip(frame.events()) {
+                        if !(columns.as_mut()).is_some_and(|it| it.take_over(number, event))
+                            && question.matches(event)
+                        {
+                            for (grouping, table) in groupings.iter().zip(&mut tables) {
+                                add_event(table, question, grouping, event, &mut values);
+                            }
                         }
                     }
                     match tables.iter().any(Table::is_full) {
@@ -141,21 +136,12 @@ impl Past {
                         false => Next::Continue,
                     }
                 };
-                let Some(lists) = &prepared else {
+                let Some(frames) = frames else {
                     return walk.read_all(region, &mut count_line);
                 };
-                let mut frames: Vec<_> = lists
-                    .iter()
-                    .flat_map(|(_, frames)| frames)
-                    .copied()
-                    .collect();
-                frames.sort();
-                frames.dedup();
                 let read = walk.read_listed(region, frames, &mut count_line);
-                for (at, (columns, _)) in prepared.into_iter().flatten().enumerate() {
-                    if let Some(columns) = columns {
-                        columns.add_before(walk.position(), &groupings[at], &mut tables[at]);
-                    }
+                if let Some(columns) = columns {
+                    columns.add_before(walk.position(), &mut cells, &mut tables);
                 }
                 if tables.iter().any(Table::is_full) {
                     walk.stop();

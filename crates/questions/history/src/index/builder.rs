@@ -13,9 +13,10 @@ use super::column::Column;
 use super::dictionary::{BlockCounter, DictionaryWriter, TokenCollector};
 use super::ids::IdWriter;
 use super::keys;
-use super::part::{BySection, Layout, PartHeader, SHARDS, Section};
+use super::part::{BySection, Layout, PartHeader, SHARDS, Section, VALUE_SECTIONS};
 use super::shapes::{Shape, Shapes, Topic};
 use super::tokens::for_each_token;
+use super::values::ValuesWriter;
 
 /// A part ends after the frame that reaches one of these. They bound the memory of building it, and of a question.
 const EVENTS_MAX: usize = 65_000;
@@ -44,6 +45,7 @@ pub(super) struct PartBuilder<'a> {
     /// The hash of a key, and an event that has it.
     keys: Vec<(u32, u32)>,
     ids: IdWriter,
+    values: ValuesWriter,
     /// A buffer for the name of a shape.
     name: Vec<u8>,
 }
@@ -84,6 +86,7 @@ impl<'a> PartBuilder<'a> {
             events: Vec::new(),
             keys: Vec::new(),
             ids: IdWriter::default(),
+            values: ValuesWriter::default(),
             name: Vec::new(),
         }
     }
@@ -130,8 +133,9 @@ impl<'a> PartBuilder<'a> {
         let filter_keys = event.filter_keys();
         let relations = self.rules.relations(event);
         let related = relations.iter().map(|relation| &relation.key);
+        let subject = self.rules.subject(event);
         // Other sources know a node by its name, and not by its key.
-        let own_name = (!node.is_empty() && self.rules.subject(event) == node).then_some(&node);
+        let own_name = (!node.is_empty() && subject == node).then_some(&node);
         for key in filter_keys
             .iter()
             .chain([&event.key()])
@@ -148,6 +152,8 @@ impl<'a> PartBuilder<'a> {
         let block = self.blocks[topic_number].next_block(number, self.header.layout);
         self.shapes.topics[topic_number].places = self.blocks[topic_number].places;
         self.events.push(row);
+        let (key, sender, publisher) = (event.key(), event.node(), event.publisher());
+        (self.values).push(topic_number, [&key, &subject, &sender, &publisher]);
 
         let Some(collectors) = &mut self.tokens else {
             return;
@@ -236,6 +242,9 @@ impl<'a> PartBuilder<'a> {
             set(Section::KeyPostings, postings);
         }
         set(Section::Ids, self.ids.finish());
+        for (section, bytes) in self.values.sections() {
+            set(section, bytes);
+        }
         let first_second = self.header.micros.0.div_euclid(1_000_000);
         let column = |value: &dyn Fn(&Row) -> u64| Column::encode(self.events.iter().map(value));
         set(Section::ShapeColumn, column(&|row| row.shape.into()));
@@ -269,10 +278,11 @@ impl<'a> PartBuilder<'a> {
 }
 
 /// What is left out if a part exceeds its size, in this order.
-fn dispensable_sections() -> [Vec<Section>; 7] {
+fn dispensable_sections() -> [Vec<Section>; 8] {
     use Section::*;
     let key_shards = (0..SHARDS).map(KeyShard);
     [
+        (0..VALUE_SECTIONS).map(Values).collect(),
         (0..SHARDS).map(CodeGrams).collect(),
         vec![Ids],
         vec![Codes, CodePostings],

@@ -16,11 +16,14 @@ pub(super) enum Key {
     Section(u64, usize),
     /// The parts of an archived segment, by the ID of its object.
     Directory(u64),
+    /// The values of a field, by the origin of their part and the hash of the field.
+    Values(u64, u64),
 }
 
 type Value = Arc<dyn Any + Send + Sync>;
 
-/// Decoded sections, and directories of archived indexes. Evicts the least recently used ones above a total size.
+/// Decoded sections, columns of values, and directories of archived indexes. Evicts the least recently used ones above a
+/// total size.
 pub(super) struct SectionCache {
     bytes_max: u64,
     entries: Mutex<Entries>,
@@ -55,6 +58,13 @@ impl SectionCache {
     pub(super) fn get<T: Send + Sync + 'static>(&self, key: Key) -> Option<Arc<T>> {
         let value = Arc::clone(&self.entries.lock().values.get(&key)?.0);
         value.downcast().ok()
+    }
+
+    pub(super) fn remove(&self, key: Key) {
+        let mut entries = self.entries.lock();
+        if let Some((_, removed)) = entries.values.pop(&key) {
+            entries.bytes -= removed;
+        }
     }
 
     pub(super) fn insert(&self, key: Key, value: Value, bytes: u64) {

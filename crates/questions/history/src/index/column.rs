@@ -34,6 +34,23 @@ pub(crate) struct FrameColumn {
     pub(super) surplus: Column,
 }
 
+/// Evaluates `$body` with the numbers of a column as arrays of its width, so that each width gets a loop of its own.
+/// Evaluates `$zeros` if the width is 0.
+macro_rules! with_numbers {
+    ($column:expr, |$numbers:ident| $body:expr, $zeros:expr) => {
+        with_numbers!($column, |$numbers| $body, $zeros, [1, 2, 4, 8])
+    };
+    ($column:expr, |$numbers:ident| $body:expr, $zeros:expr, [$($width:literal),*]) => {
+        match $column.width {
+            $($width => {
+                let $numbers = $column.bytes.as_chunks::<$width>().0;
+                $body
+            })*
+            _ => $zeros,
+        }
+    };
+}
+
 impl Column {
     /// A buffer for [`decode`](Self::decode).
     pub(crate) const ZEROS: Decoded = [0; CHUNK_EVENTS];
@@ -59,30 +76,78 @@ impl Column {
         }
     }
 
-    fn get(&self, event: usize) -> u64 {
-        let mut number = [0; 8];
-        number[..self.width].copy_from_slice(&self.bytes[event * self.width..][..self.width]);
-        u64::from_le_bytes(number)
+    pub(crate) fn get(&self, event: usize) -> u64 {
+        with_numbers!(self, |numbers| widen(&numbers[event]), 0)
     }
 
-    /// Writes the numbers of all events of a chunk to `numbers`, which has zeros or another chunk of this column.
-    pub(crate) fn decode(&self, chunk: Chunk, numbers: &mut Decoded) {
-        fn widen<const WIDTH: usize>(bytes: &[u8], numbers: &mut [u64]) {
-            for (number, bytes) in numbers.iter_mut().zip(bytes.as_chunks::<WIDTH>().0) {
-                let mut wide = [0; 8];
-                wide[..WIDTH].copy_from_slice(bytes);
-                *number = u64::from_le_bytes(wide);
-            }
-        }
-        let bytes = &self.bytes[chunk.word * CHUNK_EVENTS * self.width..];
-        match self.width {
-            0 => {}
-            1 => widen::<1>(bytes, numbers),
-            2 => widen::<2>(bytes, numbers),
-            4 => widen::<4>(bytes, numbers),
-            _ => widen::<8>(bytes, numbers),
-        }
+    /// Writes the numbers of all events of a chunk to `decoded`, which has zeros or another chunk of this column.
+    pub(super) fn decode(&self, chunk: Chunk, decoded: &mut Decoded) {
+        with_numbers!(
+            self,
+            |numbers| for (wide, number) in decoded.iter_mut().zip(&numbers[chunk.first_event()..]) {
+                *wide = widen(number);
+            },
+            {}
+        );
     }
+
+    /// Writes the result of `map` for the number of each of these events to `results`.
+    #[inline]
+    pub(crate) fn gather(&self, events: &[u32], results: &mut [u32], mut map: impl FnMut(u64) -> u32) {
+        with_numbers!(
+            self,
+            |numbers| for (result, event) in results.iter_mut().zip(events) {
+                *result = map(widen(&numbers[*event as usize]));
+            },
+            results.fill(map(0))
+        );
+    }
+
+    /// The two lowest bits of the result of `map` for each event of a chunk, as two words of bit sets.
+    #[inline]
+    pub(super) fn two_bits_of(&self, chunk: Chunk, map: impl Fn(u64) -> u8) -> [usize; 2] {
+        let mut results = [0; CHUNK_EVENTS];
+        with_numbers!(
+            self,
+            |numbers| match numbers[chunk.first_event()..].first_chunk::<CHUNK_EVENTS>() {
+                Some(numbers) if chunk.bits == usize::MAX => {
+                    for (result, number) in results.iter_mut().zip(numbers) {
+                        *result = map(widen(number));
+                    }
+                }
+                _ => {
+                    for at in chunk.places() {
+                        results[at] = map(widen(&numbers[chunk.first_event() + at]));
+                    }
+                }
+            },
+            results.fill(map(0))
+        );
+        [pack(&results, 0) & chunk.bits, pack(&results, 1) & chunk.bits]
+    }
+}
+
+/// Avoids a copy into a buffer, because reading that as a wider number would stall the processor.
+#[inline]
+fn widen<const WIDTH: usize>(number: &[u8; WIDTH]) -> u64 {
+    match number[..] {
+        [a] => a.into(),
+        [a, b] => u16::from_le_bytes([a, b]).into(),
+        [a, b, c, d] => u32::from_le_bytes([a, b, c, d]).into(),
+        _ => number.first_chunk().map_or(0, |it| u64::from_le_bytes(*it)),
+    }
+}
+
+/// A word with the same bit of each byte.
+#[inline]
+fn pack(bytes: &[u8; CHUNK_EVENTS], bit: u32) -> usize {
+    let eights = bytes.as_chunks::<8>().0.iter().enumerate();
+    eights.fold(0, |word, (at, eight)| {
+        let lowest_bits = u64::from_le_bytes(*eight) >> bit & 0x0101_0101_0101_0101;
+        // The product has these eight bits next to each other in its highest byte.
+        let packed = lowest_bits.wrapping_mul(0x0102_0408_1020_4080) >> 56;
+        word | (packed as usize) << (8 * at)
+    })
 }
 
 impl Chunk {
@@ -101,6 +166,16 @@ impl Chunk {
             bits &= bits - 1;
             Some(place)
         })
+    }
+
+    /// Appends the numbers of the set's events.
+    #[inline]
+    pub(crate) fn push_events(self, events: &mut Vec<u32>) {
+        let first = self.first_event() as u32;
+        match self.bits == usize::MAX {
+            true => events.extend(first..first + CHUNK_EVENTS as u32),
+            false => self.places().for_each(|at| events.push(first + at as u32)),
+        }
     }
 
     pub(super) fn first_event(self) -> usize {
@@ -123,7 +198,11 @@ impl FrameColumn {
 
     /// The first event of this frame or a later one; the number of events if there is none.
     pub(crate) fn first_event(&self, frame: Index) -> usize {
-        let (mut low, mut high) = (0, self.events);
+        // Each frame has at least one event, and the last event has the largest surplus.
+        let frames = frame.get().saturating_sub(self.first.get());
+        let surplus_max = (self.events.checked_sub(1)).map_or(0, |last| self.surplus.get(last));
+        let within = |event: u64| event.min(self.events as u64) as usize;
+        let (mut low, mut high) = (within(frames), within(frames.saturating_add(surplus_max)));
         while low < high {
             let middle = low + (high - low) / 2;
             match self.frame_of(middle) < frame {
@@ -149,14 +228,5 @@ impl FrameColumn {
         }
         frames.dedup();
         frames
-    }
-
-    /// Removes all events of frames that have several.
-    pub(crate) fn remove_frames(&self, events: &mut FixedBitSet, frames: &[Index]) {
-        if self.surplus.width > 0 {
-            for frame in frames {
-                events.remove_range(self.first_event(*frame)..self.first_event(frame.next()));
-            }
-        }
     }
 }

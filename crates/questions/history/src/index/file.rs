@@ -4,8 +4,9 @@
 //!  sections of all parts │ directory │ size of the directory 4 │ its CRC-32 4 │ magic 8
 //! ```
 //! The directory, in postcard, identifies the segment, and has the header of each part and the place and CRC-32 of each
-//! section. If the segment has had an erasure, its version follows. Files are not synced: a checksum shows what a crash
-//! has torn, and the index is built again.
+//! section. The version of the segment's latest erasure follows; a file that ends without it has had none. With
+//! [`Layout::Plain`], the directory has a fixed number of slots, so the further slots of each part come last, where earlier
+//! versions ignore them. Files are not synced: a checksum shows what a crash has torn, and the index is built again.
 //!
 //! The archive stores files with [`Layout::Compact`] unchanged, and builds them again only after an erasure. So every
 //! later version must read that layout: add sections in new slots, which earlier versions ignore.
@@ -83,8 +84,8 @@ impl Layout {
     /// Upper bound of what a part adds to its file besides its sections.
     pub(super) fn part_overhead_bytes(self) -> u64 {
         match self {
-            Layout::Plain => 320,
-            Layout::Compact => 800,
+            Layout::Plain => 420,
+            Layout::Compact => 860,
         }
     }
 
@@ -145,7 +146,15 @@ impl Directory {
             Layout::Compact => postcard::take_from_bytes(&encoded),
         };
         let (mut directory, rest) = directory.map_err(|_| FileError::Format)?;
-        let erasure_version = rest.first_chunk().map_or(0, |it| u64::from_le_bytes(*it));
+        let (erasure_version, rest) = rest.split_first_chunk().unwrap_or((&[0; 8], &[]));
+        let erasure_version = u64::from_le_bytes(*erasure_version);
+        if layout == Layout::Plain && !rest.is_empty() {
+            let further: Vec<Vec<Option<Extent>>> =
+                postcard::from_bytes(rest).map_err(|_| FileError::Format)?;
+            for ((_, extents), further) in directory.parts.iter_mut().zip(further) {
+                extents.0.extend(further);
+            }
+        }
         for (header, _) in &mut directory.parts {
             (header.layout, header.erasure_version) = (layout, erasure_version);
         }
@@ -213,20 +222,20 @@ impl FileEncoder {
 
     /// The content of the file.
     pub(super) fn finish(mut self) -> io::Result<Bytes> {
-        let directory = self.directory;
+        let (directory, erasure_version) = (self.directory, self.erasure_version.to_le_bytes());
         let directory = match self.layout {
             Layout::Plain => {
+                let further: Vec<Vec<Option<Extent>>> = (directory.parts.iter())
+                    .map(|(_, extents)| extents.0.iter().skip(PLAIN_SECTIONS).copied().collect())
+                    .collect();
                 let plain: PlainDirectory = directory.map(|extents| {
                     std::array::from_fn(|slot| extents.0.get(slot).copied().flatten())
                 });
-                postcard::to_stdvec(&plain)
+                postcard::to_stdvec(&(plain, erasure_version, further))
             }
-            Layout::Compact => postcard::to_stdvec(&directory),
+            Layout::Compact => postcard::to_stdvec(&(directory, erasure_version)),
         };
-        let mut directory = directory.map_err(io::Error::other)?;
-        if self.erasure_version != 0 {
-            directory.extend(self.erasure_version.to_le_bytes());
-        }
+        let directory = directory.map_err(io::Error::other)?;
         let size = (directory.len() as u32).to_le_bytes();
         let crc = crc32fast::hash(&directory).to_le_bytes();
         self.bytes

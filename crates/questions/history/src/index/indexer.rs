@@ -12,6 +12,7 @@ use tidings_timeline::HistoryReader;
 use super::indexes::{IndexConfig, Indexes};
 use super::maintenance::Maintenance;
 use super::pace::{Pace, Stopped};
+use super::prefiller::Prefiller;
 use crate::background::{INDEXER_NICENESS, lower_priority};
 
 /// How often an idle indexer looks for new frames.
@@ -66,11 +67,13 @@ fn run(
     mut pace: Pace,
 ) -> Result<std::convert::Infallible, Stopped> {
     let mut maintenance = Maintenance::new(history, indexes);
+    let mut prefiller = Prefiller::default();
     loop {
         let with_active = !pace.has_publishers() || indexes.had_question_within(QUESTIONS_TIME);
         let mut pause = || pace.pause(history, indexes.awaited().is_some());
         let has_worked = maintenance.step(&rules.current(), with_active, &mut pause)?;
-        if !has_worked {
+        let mut may_read = || pace.pause(history, false).map(|()| !pace.has_publishers());
+        if !has_worked && !prefiller.step(history, indexes, &rules.current(), &mut may_read)? {
             pace.wait(ROUND_INTERVAL, history)?;
         }
     }

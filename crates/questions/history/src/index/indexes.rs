@@ -11,6 +11,7 @@ use std::{fmt, fs, io};
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use tidings_encoding::Index;
+use tidings_filter::GroupField;
 use tidings_rules::CurrentRules;
 use tidings_text::error_chain::error_chain;
 use tidings_timeline::{
@@ -23,6 +24,7 @@ use super::cache::{Key, SectionCache};
 use super::file::{self, Directory, FOLDER, FileError};
 use super::part::{Layout, Part, Parts, Storage};
 use super::reader::{PartReader, warn_of_archived_index};
+use super::values::AskedFields;
 
 /// The indexes of the active segment get this share of the memory; the cache gets the rest.
 const ACTIVE_SHARE: u64 = 8;
@@ -70,6 +72,7 @@ pub struct Indexes {
     rules: Weak<dyn CurrentRules>,
     /// Held while a file is checked against the erasures and then written or removed.
     files: Mutex<()>,
+    pub(super) asked_fields: Mutex<AskedFields>,
 }
 
 #[derive(Default)]
@@ -122,6 +125,7 @@ impl Indexes {
             history,
             rules,
             files: Mutex::default(),
+            asked_fields: Mutex::default(),
         }
     }
 
@@ -145,6 +149,7 @@ impl Indexes {
             current.parts = Parts(parts.filter(|it| !it.precedes_erasure(history)).collect());
         }
         self.cache.clear();
+        self.asked_fields.lock().clear();
         let _files = self.lock_files();
         if !folder.is_dir() {
             return Ok(());
@@ -180,6 +185,14 @@ impl Indexes {
         let mut current = self.current.lock();
         current.last_question = Some(Instant::now());
         current.parts.clone()
+    }
+
+    pub(super) fn local_parts(&self) -> Parts {
+        self.current.lock().parts.clone()
+    }
+
+    pub(crate) fn record_asked(&self, field: &GroupField) {
+        self.asked_fields.lock().record(field);
     }
 
     pub(crate) fn reader<'a>(

@@ -11,6 +11,7 @@
 //! | --- | --- |
 //! | shapes, and a column of them | namespace, topic, type, source and severity of each event, and whether it is a change |
 //! | columns of times, nodes and frames | the second, the node that it is about, and the frame of each event |
+//! | values | the key, subject, sender and publisher of each event, for counts |
 //! | keys | for the hash of each key, filter key and key of a relation, its events |
 //! | words, codes | for each token of the events' texts, the blocks of events that have it |
 //! | IDs | the generated IDs, which searches match too |
@@ -41,12 +42,14 @@ mod pace;
 mod part;
 mod plan;
 mod postings;
+mod prefiller;
 mod reader;
 mod select;
 mod shapes;
 #[cfg(test)]
 mod tests;
 mod tokens;
+mod values;
 mod verify;
 
 pub(crate) use column::{Chunk, Column, FrameColumn};
@@ -56,5 +59,6 @@ pub use pace::{Pace, Stopped};
 pub(crate) use part::{Parts, Unusable};
 pub(crate) use plan::Plan;
 pub(crate) use reader::PartReader;
-pub(crate) use shapes::Shape;
+pub(crate) use shapes::{Shape, Shapes};
+pub(crate) use values::FieldValues;
 pub use verify::{IndexFault, verify_indexes};

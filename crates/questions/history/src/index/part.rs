@@ -13,8 +13,10 @@ use tidings_timeline::{ArchivedSegment, HistoryReader};
 /// Number of the sections among which a [`Layout::Compact`] part divides its keys, and its filter of codes. A question
 /// about one key reads one of them.
 pub(super) const SHARDS: u8 = 16;
-/// Number of the sections that a [`Layout::Plain`] part can have.
+/// Number of the sections of a [`Layout::Plain`] part that versions before 1.0.0 know.
 pub(super) const PLAIN_SECTIONS: usize = 14;
+/// Number of the fields that have a [`Section::Values`].
+pub(super) const VALUE_SECTIONS: u8 = 4;
 
 /// The format of a part.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -47,6 +49,7 @@ pub(super) enum Section {
     /// In place of `KeyHashes` and `KeyPostings`.
     KeyShard(u8),
     CodeGrams(u8),
+    Values(u8),
 }
 
 /// A value for each [`Section`] that a part has. Some are left out to keep the index small.
@@ -95,6 +98,9 @@ pub(super) enum Storage {
 pub(crate) struct Part {
     /// Unique in this process; names the part in the cache.
     pub(super) id: u64,
+    /// The ID of the first part with the same events, to which this one may add further ones. They share their columns of
+    /// values.
+    pub(super) origin: u64,
     pub(super) header: PartHeader,
     pub(super) storage: Storage,
     /// The last rules that were found to agree with the part's for all its events.
@@ -131,6 +137,7 @@ impl Section {
             Section::Ids => 13,
             Section::KeyShard(shard) => PLAIN_SECTIONS + usize::from(shard),
             Section::CodeGrams(shard) => PLAIN_SECTIONS + usize::from(SHARDS + shard),
+            Section::Values(field) => PLAIN_SECTIONS + usize::from(2 * SHARDS + field),
         }
     }
 }
@@ -158,8 +165,10 @@ impl<T> BySection<T> {
 impl Part {
     pub(super) fn new(header: PartHeader, storage: Storage) -> Arc<Part> {
         static NEXT_ID: AtomicU64 = AtomicU64::new(0);
+        let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
         Arc::new(Part {
-            id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
+            id,
+            origin: id,
             agreeing_rules: AtomicU64::new(header.rules),
             header,
             storage,

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use tidings_filter::{Attribute, Condition, Filter};
+use tidings_filter::{Attribute, Condition, Filter, GroupField};
 use tidings_rules::Rules;
 
 use super::shapes::Shape;
@@ -16,20 +16,22 @@ pub(crate) struct Plan<'a> {
     pub(super) address: Condition,
     /// On everything else. It must not be applied to events that the caller may not see.
     pub(super) content: Condition,
+    /// Replaces `content` where the index decides that events match, if the caller checks the rest of it.
+    pub(super) decisive_content: Option<Condition>,
     /// The range of `Time`, in microseconds since 1970.
     pub(super) micros: Range<i64>,
     /// Whether the keys in `content` include those of relations, which rules give.
     pub(crate) has_relations: bool,
-    /// Whether the caller uses the severities, nodes or changes that the index has for certain matches.
+    /// Whether the caller uses the severities, nodes, subjects or changes that the index has for certain matches.
     pub(crate) uses_derived_values: bool,
 }
 
-/// Whether events match.
+/// Whether events match. The low bit means that they can, and the high bit that they do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Match {
-    No,
-    Maybe,
-    Yes,
+    No = 0,
+    Maybe = 0b01,
+    Yes = 0b11,
 }
 
 impl From<bool> for Match {
@@ -44,6 +46,7 @@ impl<'a> Plan<'a> {
             filter: &question.filter,
             address: question.filter.address_condition(),
             content: question.filter.content_condition(),
+            decisive_content: None,
             micros: question.micros(),
             has_relations: false,
             uses_derived_values: false,
@@ -54,6 +57,17 @@ impl<'a> Plan<'a> {
     pub(crate) fn require(&mut self, condition: Condition) {
         let content = std::mem::replace(&mut self.content, Condition::Unknown);
         self.content = Condition::All(vec![content, condition]);
+    }
+
+    /// Lets events count as certain matches whatever their values of these fields. The filter's values of them still rule
+    /// out events by keys and words.
+    pub(crate) fn leave_values_to_caller(&mut self, fields: &[&GroupField]) {
+        let values = self.filter.values();
+        if fields.iter().any(|it| values.has(it)) {
+            let others = (fields.iter()).fold(values.clone(), |rest, it| rest.without(it));
+            let filter = self.filter.clone().with_values(others);
+            self.decisive_content = Some(filter.content_condition());
+        }
     }
 
     pub(crate) fn rules(&self) -> &Rules {

@@ -97,7 +97,7 @@ pub(super) fn split_table(bytes: &[u8]) -> (&[u8], &[[u8; 4]]) {
     (before, table.as_chunks().0)
 }
 
-fn push_varint(bytes: &mut Vec<u8>, mut number: u32) {
+pub(super) fn push_varint(bytes: &mut Vec<u8>, mut number: u32) {
     while number >= 0x80 {
         bytes.push(number as u8 | 0x80);
         number >>= 7;
@@ -105,7 +105,7 @@ fn push_varint(bytes: &mut Vec<u8>, mut number: u32) {
     bytes.push(number as u8);
 }
 
-fn take_varint(rest: &mut &[u8]) -> u32 {
+pub(super) fn take_varint(rest: &mut &[u8]) -> u32 {
     let (mut number, mut shift) = (0, 0);
     while let Some(byte) = rest.split_off_first() {
         number |= u32::from(byte & 0x7f) << shift;

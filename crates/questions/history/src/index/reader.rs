@@ -128,7 +128,7 @@ impl PartReader<'_> {
         Ok(value)
     }
 
-    fn load(&self, section: Section) -> Result<Bytes, Unusable> {
+    pub(super) fn load(&self, section: Section) -> Result<Bytes, Unusable> {
         let stored = match &self.part.storage {
             Storage::Memory(sections) => return sections.get(section).cloned().ok_or(Unusable),
             _ if self.part.is_damaged() || self.archive_failure().is_some() => {
@@ -153,7 +153,7 @@ impl PartReader<'_> {
         }
     }
 
-    fn damaged(&self, error: &FileError) -> Unusable {
+    pub(super) fn damaged(&self, error: &FileError) -> Unusable {
         let was_known = self.part.is_damaged.swap(true, Ordering::Relaxed);
         // Retention removes files while questions use them.
         let is_removed =

@@ -4,6 +4,7 @@ mod archived;
 mod erased;
 mod examples;
 mod memory_history;
+mod values;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -23,6 +24,7 @@ use tidings_timeline::{Settings, StateMachine};
 use self::examples::{Team, event_json, filter_of, frames, grouping, question};
 use self::memory_history::MemoryHistory;
 use super::maintenance::Maintenance;
+use super::prefiller::Prefiller;
 use super::{IndexConfig, Indexes, verify_indexes};
 use crate::moment::{MomentError, scan_completely};
 use crate::{CELLS_MAX, Explainer, Grouping, Limit, ObjectQuestion, Order, Past, Question};
@@ -96,6 +98,15 @@ impl Indexed {
                 .step(rules, true, &mut || Ok(()))
                 .unwrap()
                 .then_some(())
+        };
+        std::iter::from_fn(step).take(100).count()
+    }
+
+    /// Completes the columns of the fields that were counted. Returns for how many parts.
+    fn prefill(&self, prefiller: &mut Prefiller) -> usize {
+        let step = || {
+            let step = prefiller.step(&*self.history, &self.indexes, built_in(), &mut || Ok(true));
+            step.unwrap().then_some(())
         };
         std::iter::from_fn(step).take(100).count()
     }
@@ -240,7 +251,11 @@ fn compare_with_plain_scan(
     indexed: &Indexed,
     questions: Vec<Request>,
 ) -> Result<(), TestCaseError> {
-    for (question, grouping, frames_max, is_in_a_hurry) in questions {
+    for (number, (question, grouping, frames_max, is_in_a_hurry)) in (1..).zip(questions) {
+        // The questions before these find the columns that earlier ones have left incomplete.
+        if number == 30 {
+            indexed.prefill(&mut Prefiller::default());
+        }
         let time_max = if is_in_a_hurry {
             Duration::ZERO
         } else {
@@ -643,7 +658,7 @@ fn cancelled_question_stops_after_its_first_frame() {
     limit.clone().cancel();
     let counts = indexed
         .past
-        .count(&search(""), &by(&["key"]), &limit)
+        .count(&search(""), &by(&["Payload.text"]), &limit)
         .unwrap();
     assert_eq!(counts.searched.frames, Index(1)..Index(2));
 }

@@ -49,13 +49,7 @@ impl PartReader<'_> {
         if !plan.overlaps(self.part.header.micros) {
             return Ok(None);
         }
-        let selector = Selector {
-            part: self,
-            plan,
-            has_rules: self.has_rules(plan.rules())?,
-            shapes: OnceCell::new(),
-            blocks: OnceCell::new(),
-        };
+        let selector = Selector::new(self, plan)?;
         let mut events = FixedBitSet::with_capacity(self.events());
         let column = self.frames()?;
         events.insert_range(column.first_event(frames.start)..column.first_event(frames.end));
@@ -74,6 +68,18 @@ impl PartReader<'_> {
             false => selector.divide(&events).map(Some),
         }
     }
+
+    /// Those of `events` that can meet a condition. They must be certain matches of `plan`.
+    pub(super) fn possible_among(
+        &self,
+        plan: &Plan<'_>,
+        condition: &Condition,
+        events: &FixedBitSet,
+    ) -> Result<FixedBitSet, Unusable> {
+        let mut possible = events.clone();
+        Selector::new(self, plan)?.narrow(condition, &mut possible)?;
+        Ok(possible)
+    }
 }
 
 /// Applies one question to one part. It loads sections when they are needed: most parts are ruled out by one or two.
@@ -88,7 +94,17 @@ struct Selector<'a> {
     blocks: OnceCell<Vec<u32>>,
 }
 
-impl Selector<'_> {
+impl<'a> Selector<'a> {
+    fn new(part: &'a PartReader<'a>, plan: &'a Plan<'a>) -> Result<Selector<'a>, Unusable> {
+        Ok(Selector {
+            part,
+            plan,
+            has_rules: part.has_rules(plan.rules())?,
+            shapes: OnceCell::new(),
+            blocks: OnceCell::new(),
+        })
+    }
+
     /// Removes events that the keys and dictionaries rule out.
     fn narrow(&self, condition: &Condition, events: &mut FixedBitSet) -> Result<(), Unusable> {
         match condition {
@@ -243,7 +259,7 @@ impl Selector<'_> {
 
     fn shape_match(&self, shape: &Shape) -> Match {
         let visibility = self.plan.visibility(shape);
-        let content = match &self.plan.content {
+        let content = match (self.plan.decisive_content.as_ref()).unwrap_or(&self.plan.content) {
             Condition::All(none) if none.is_empty() => Match::Yes,
             content if visibility == Match::Yes => self.meets(content, shape),
             _ => Match::Maybe,
@@ -310,15 +326,9 @@ fn restrict(
     column: &Column,
     match_of: impl Fn(u64) -> Match,
 ) {
-    let mut values = Column::ZEROS;
     for chunk in Chunk::all_of(&possible.clone()) {
-        column.decode(chunk, &mut values);
-        let mut is_certain = 0;
-        possible.as_mut_slice()[chunk.word] = chunk.retain(|at| {
-            let result = match_of(values[at]);
-            is_certain |= usize::from(result == Match::Yes) << at;
-            result != Match::No
-        });
+        let [is_possible, is_certain] = column.two_bits_of(chunk, |it| match_of(it) as u8);
+        possible.as_mut_slice()[chunk.word] = is_possible;
         certain.as_mut_slice()[chunk.word] &= is_certain;
     }
 }

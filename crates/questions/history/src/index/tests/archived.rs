@@ -156,6 +156,10 @@ fn counts_and_teams_use_archived_indexes() {
     let (cells, _) = indexed.counted(&search(""), &by(&["topic"]), Duration::MAX);
     assert_eq!(cells.into_values().collect::<Vec<_>>(), [40, 3_960]);
     assert_eq!(indexed.history.take_read_frames(), 0);
+    for (field, expected) in [("key", 0), ("Payload.id", 4_000), ("Payload.id", 0)] {
+        let (cells, read) = indexed.count_and_reads(&search(""), &[field]);
+        assert_eq!((cells.len(), read), (4_000, expected), "{field}");
+    }
     for (namespace, found) in [("a", (vec![700], 1)), ("b", (vec![], 0))] {
         let team = Arc::new(Team {
             namespace,
@@ -268,4 +272,9 @@ fn index_of_the_first_version_with_an_archive_stays_usable() {
     assert_eq!(indexed.find(&search("quokka")), (vec![700], 1));
     let (found, read) = indexed.find(&search(&id_of(222)));
     assert!(found == [222] && read <= 32, "{found:?} {read}");
+    // It has no values, so the first count reads them.
+    for expected in [1_000, 0] {
+        let (cells, read) = indexed.count_and_reads(&search(""), &["key", "subject"]);
+        assert_eq!((cells.len(), read), (1_000, expected));
+    }
 }

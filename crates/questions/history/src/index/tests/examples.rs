@@ -36,6 +36,12 @@ const RARE_TEXTS: &[&str] = &[
     "crash",
 ];
 
+/// Too long for a column of values.
+pub(super) const LONG_TEXT: &str = match str::from_utf8(&[b'w'; 300]) {
+    Ok(text) => text,
+    Err(_) => unreachable!(),
+};
+
 /// Sees one namespace, and in it the keys with a prefix.
 #[derive(Debug)]
 pub(super) struct Team {
@@ -84,7 +90,7 @@ fn time() -> impl Strategy<Value = Timestamp> {
 }
 
 fn event() -> impl Strategy<Value = String> {
-    let text = prop_oneof![6 => Just("common"), 1 => select(RARE_TEXTS)];
+    let text = prop_oneof![150 => Just("common"), 25 => select(RARE_TEXTS), 1 => Just(LONG_TEXT)];
     let id = prop_oneof![
         20 => (0..3_u8).prop_map(|last| format!("01KB0000000000000000XYZ00{last}")),
         1 => Just("01KB00000000CRASH000000000".to_owned()),
@@ -92,7 +98,7 @@ fn event() -> impl Strategy<Value = String> {
     ];
     let address = (
         select(NAMESPACES),
-        select(KEYS),
+        prop_oneof![300 => select(KEYS), 1 => Just(LONG_TEXT)],
         prop::option::of(select(KEYS)),
     );
     let content = (
@@ -120,7 +126,8 @@ fn event() -> impl Strategy<Value = String> {
         let (key, filter_keys, id) = (json!(key), json!(filter_key.map(|key| [key])), json!(id));
         let head = format!(r#""Topic":"{topic}","Type":"{type}","Key":{key},"Namespace":"{namespace}""#);
         let origin = format!(r#""Id":{id},"Time":"{time}","Node":"server-{}","Source":"{source}""#, node % 2);
-        format!(r#"{{{head},"FilterKeys":{filter_keys},{origin},"Payload":{payload}}}"#)
+        let publisher = ["", r#","Publisher":"ci""#][usize::from(node % 3 == 0)];
+        format!(r#"{{{head},"FilterKeys":{filter_keys},{origin}{publisher},"Payload":{payload}}}"#)
     })
 }
 
@@ -208,6 +215,10 @@ fn values() -> impl Strategy<Value = ValueFilter> {
             "key=web",
             "key=",
             "subject=common",
+            "subject=web",
+            "sender=server-1",
+            "publisher=ci",
+            "Payload.text=common",
             "Payload.size=7",
             "Payload.size=null",
         ][..],
@@ -303,12 +314,15 @@ pub(super) fn grouping() -> impl Strategy<Value = Grouping> {
             "node",
             "change",
             "key",
+            "subject",
+            "sender",
+            "publisher",
             "Payload.size",
             "Payload.Allocation.Name",
             "Payload[\"text\"]",
         ][..],
     );
-    let by = prop::collection::vec(fields.prop_map(|field| field.parse().unwrap()), 0..3);
+    let by = prop::collection::vec(fields.prop_map(|field| field.parse().unwrap()), 0..4);
     let zone = jiff::tz::TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
     let steps = (
         select(&[1, 7, 86_400][..]),
