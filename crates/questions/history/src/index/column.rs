@@ -84,7 +84,8 @@ impl Column {
     pub(super) fn decode(&self, chunk: Chunk, decoded: &mut Decoded) {
         with_numbers!(
             self,
-            |numbers| for (wide, number) in decoded.iter_mut().zip(&numbers[chunk.first_event()..]) {
+            |numbers| for (wide, number) in decoded.iter_mut().zip(&numbers[chunk.first_event()..])
+            {
                 *wide = widen(number);
             },
             {}
@@ -93,7 +94,12 @@ impl Column {
 
     /// Writes the result of `map` for the number of each of these events to `results`.
     #[inline]
-    pub(crate) fn gather(&self, events: &[u32], results: &mut [u32], mut map: impl FnMut(u64) -> u32) {
+    pub(crate) fn gather(
+        &self,
+        events: &[u32],
+        results: &mut [u32],
+        mut map: impl FnMut(u64) -> u32,
+    ) {
         with_numbers!(
             self,
             |numbers| for (result, event) in results.iter_mut().zip(events) {

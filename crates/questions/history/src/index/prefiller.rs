@@ -73,8 +73,13 @@ impl Prefiller {
             matches!(is_allowed, Ok(true))
         };
         // The reader has reported an unusable part, and the indexer replaces it.
-        let sizes = complete(&indexes.reader(part, history), &fields, rules, &mut may_read)
-            .unwrap_or_else(|Unusable| vec![0; keys.len()]);
+        let sizes = complete(
+            &indexes.reader(part, history),
+            &fields,
+            rules,
+            &mut may_read,
+        )
+        .unwrap_or_else(|Unusable| vec![0; keys.len()]);
         if !is_allowed? {
             return Ok(false);
         }

@@ -357,6 +357,18 @@ fn questions_read_only_the_frames_that_can_match() {
     assert_eq!(indexed.history.take_read_frames(), 0);
 }
 
+#[test]
+fn search_in_a_named_cluster_finds_events_of_a_topic_that_begins_with_a_copied_one() {
+    let history = MemoryHistory::default();
+    let event = event_json("T", "", "k", r#"{"text":"quokka"}"#);
+    history.push(&[event.replace(r#""api""#, r#""nomad""#)]);
+    (0..100).for_each(|_| history.push(std::slice::from_ref(&event)));
+    history.seal();
+    let question = Question::new(filter_of(&[], "berlin/a", "", "quokka"));
+    let (found, _) = Indexed::new(history, 100).find(&question);
+    assert_eq!(found, Vec::from_iter(2..=101));
+}
+
 /// The dictionary does not have that sentence, like those that earlier versions have built.
 #[test]
 fn index_finds_each_phrase_of_a_default_sentence_that_a_plain_scan_finds() {

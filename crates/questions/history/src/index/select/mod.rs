@@ -92,6 +92,8 @@ struct Selector<'a> {
     shapes: OnceCell<(Arc<Shapes>, Column)>,
     /// The block of each event. Blocks are numbered through all topics.
     blocks: OnceCell<Vec<u32>>,
+    /// The topics whose dictionaries the question uses.
+    searched_topics: OnceCell<FixedBitSet>,
 }
 
 impl<'a> Selector<'a> {
@@ -102,6 +104,7 @@ impl<'a> Selector<'a> {
             has_rules: part.has_rules(plan.rules())?,
             shapes: OnceCell::new(),
             blocks: OnceCell::new(),
+            searched_topics: OnceCell::new(),
         })
     }
 

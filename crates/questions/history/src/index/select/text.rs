@@ -12,6 +12,7 @@ use crate::index::ids::IdPattern;
 use crate::index::part::{Layout, Section, Unusable};
 use crate::index::plan::{Match, shape_match};
 use crate::index::postings::read_list;
+use crate::index::shapes::Shapes;
 use crate::index::tokens::{Piece, is_code, pieces};
 
 /// A piece that more tokens of a topic have counts as present in all its blocks.
@@ -127,13 +128,10 @@ impl Selector<'_> {
         let finder = Finder::new(piece.text);
         for (kind, dictionary, postings) in dictionaries {
             let mut end = 0;
-            for topic in &shapes.topics {
+            for (number, topic) in shapes.topics.iter().enumerate() {
                 let first = end;
                 end += topic.blocks();
-                let shape = &shapes.shapes[topic.shape as usize];
-                if shape_match(&self.plan.address, shape, true) == Match::No
-                    || self.plan.visibility(shape) != Match::Yes
-                {
+                if !self.searched_topics(&shapes).contains(number) {
                     continue;
                 }
                 let tokens = find_tokens(&dictionary, &topic.tokens[kind], piece, &finder);
@@ -151,6 +149,24 @@ impl Selector<'_> {
             }
         }
         Ok(blocks)
+    }
+
+    /// The topics that the caller may read entirely, and that have a shape with the question's address. The shapes of a
+    /// topic can differ in that, because the address can depend on the source.
+    fn searched_topics(&self, shapes: &Shapes) -> &FixedBitSet {
+        self.searched_topics.get_or_init(|| {
+            let mut topics = FixedBitSet::with_capacity(shapes.topics.len());
+            for shape in &shapes.shapes {
+                let topic = shape.topic_number as usize;
+                if !topics.contains(topic)
+                    && shape_match(&self.plan.address, shape, true) != Match::No
+                    && self.plan.visibility(shape) == Match::Yes
+                {
+                    topics.insert(topic);
+                }
+            }
+            topics
+        })
     }
 
     /// Whether the dictionary of codes may have a piece. Its filter is that of all topics.

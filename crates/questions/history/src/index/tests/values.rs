@@ -57,7 +57,11 @@ fn first_count_by_fields_outside_the_payload_reads_no_event() {
 #[test]
 fn count_by_a_payload_field_reads_each_event_once() {
     let indexed = Indexed::with_rare_word();
-    for (frames, common, read) in [(600..800, 199, 200), (650..750, 99, 0), (400..900, 499, 300)] {
+    for (frames, common, read) in [
+        (600..800, 199, 200),
+        (650..750, 99, 0),
+        (400..900, 499, 300),
+    ] {
         let expected = cells([("a common text", common), ("a quokka", 1)]);
         let counted = indexed.count_and_reads(&in_frames(frames), TEXT);
         assert_eq!(counted, (expected, read));

@@ -139,7 +139,12 @@ impl<'a> FieldValues<'a> {
         };
         let topics = stored::missing_topics(self.part, events, &self.column)?;
         if !topics.is_clear() {
-            stored::load(self.part, section, &topics, editable(&mut self.column, self.part))?;
+            stored::load(
+                self.part,
+                section,
+                &topics,
+                editable(&mut self.column, self.part),
+            )?;
             self.is_changed = true;
         }
         Ok(())
