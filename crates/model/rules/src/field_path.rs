@@ -60,15 +60,15 @@ impl FieldPath {
         }
     }
 
-    /// The value at this path. `fields` are those of `object`, if several paths read them.
+    /// The value at this path. `fields` remembers those of `object`, if several paths read them.
     pub(crate) fn find<'a>(
         &self,
         object: JsonValue<'a>,
         fields: Option<&FieldCache<'a>>,
     ) -> Option<JsonValue<'a>> {
         let (first, rest) = self.steps.split_first()?;
-        let value = match fields {
-            Some(fields) => fields.field(&first.name).filter(|it| first.accepts(*it))?,
+        let value = match fields.filter(|_| object.is_object()) {
+            Some(fields) => (fields.field(object, &first.name)).filter(|it| first.accepts(*it))?,
             None => first.follow(object)?,
         };
         rest.iter()

@@ -21,10 +21,15 @@ pub(crate) struct Members<'a> {
     is_first: bool,
 }
 
-/// Finds several fields of one object, and reads each part of it at most once.
-pub(crate) struct FieldCache<'a> {
-    read: RefCell<Vec<(Cow<'a, str>, JsonValue<'a>)>>,
-    unread: RefCell<Members<'a>>,
+/// Finds several fields of one object, and reads each part of it at most once. Another object replaces it.
+#[derive(Default)]
+pub(crate) struct FieldCache<'a>(RefCell<KnownFields<'a>>);
+
+#[derive(Default)]
+struct KnownFields<'a> {
+    read: Vec<(Cow<'a, str>, JsonValue<'a>)>,
+    /// The object, and its other fields.
+    unread: Option<(JsonValue<'a>, Members<'a>)>,
 }
 
 impl<'a> JsonValue<'a> {
@@ -110,21 +115,18 @@ impl<'a> Iterator for Members<'a> {
 }
 
 impl<'a> FieldCache<'a> {
-    /// `None` if the value is not an object.
-    pub(crate) fn of(object: JsonValue<'a>) -> Option<FieldCache<'a>> {
-        object.is_object().then(|| FieldCache {
-            read: RefCell::new(Vec::with_capacity(USUAL_FIELDS)),
-            unread: RefCell::new(object.members()),
-        })
-    }
-
-    /// Like [`JsonValue::field`].
-    pub(crate) fn field(&self, name: &str) -> Option<JsonValue<'a>> {
-        let mut read = self.read.borrow_mut();
+    /// Like [`JsonValue::field`], for a value that is an object.
+    pub(crate) fn field(&self, object: JsonValue<'a>, name: &str) -> Option<JsonValue<'a>> {
+        let KnownFields { read, unread } = &mut *self.0.borrow_mut();
+        unread.take_if(|(known, _)| !std::ptr::eq(known.0, object.0));
+        let (_, unread) = unread.get_or_insert_with(|| {
+            *read = Vec::with_capacity(USUAL_FIELDS);
+            (object, object.members())
+        });
         if let Some((_, value)) = read.iter().find(|(given, _)| given == name) {
             return Some(*value);
         }
-        self.unread.borrow_mut().find_map(|(given, value)| {
+        unread.find_map(|(given, value)| {
             let is_wanted = given == name;
             read.push((given, value));
             is_wanted.then_some(value)

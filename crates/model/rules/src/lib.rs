@@ -32,6 +32,7 @@
 //! - The work for one result is proportional to the size of the event. Expressions have a budget, and paths a limit on
 //!   their names.
 
+mod applied_rules;
 mod built_in;
 mod cel;
 mod cluster;
@@ -55,6 +56,7 @@ mod sentence;
 mod template;
 mod value_text;
 
+pub use applied_rules::AppliedRules;
 pub use built_in::RuleFiles;
 pub use cluster::EventCluster;
 pub use default_sentence::DefaultSentence;

@@ -177,11 +177,10 @@ impl Rule {
     }
 
     /// The title and the details.
-    pub(crate) fn sentence<'a>(&'a self, event: &Facts<'a>) -> Option<(String, Vec<String>)> {
+    pub(crate) fn sentence<'a>(&'a self, event: &Facts<'a>, fields: &FieldCache<'a>) -> Option<(String, Vec<String>)> {
         let object = self.object_for(&self.title, event)?;
-        let fields = FieldCache::of(object);
         let evaluator = self.evaluator(event);
-        let scope = Scope::new(event, object, fields.as_ref()).with_evaluator(evaluator.as_ref());
+        let scope = Scope::new(event, object, Some(fields)).with_evaluator(evaluator.as_ref());
         let title = match &self.deleted_titles {
             Some(titles) if event.action() == "deleted" => {
                 titles.iter().find_map(|title| scope.fill(title))
@@ -196,8 +195,8 @@ impl Rule {
         Some((title, details))
     }
 
-    pub(crate) fn severity<'a>(&'a self, event: &Facts<'a>) -> Option<Severity> {
-        let severity = self.first(&self.severity, event, |word| Severity::from_word(&word))?;
+    pub(crate) fn severity<'a>(&'a self, event: &Facts<'a>, fields: &FieldCache<'a>) -> Option<Severity> {
+        let severity = self.first(&self.severity, event, fields, |word| Severity::from_word(&word))?;
         // Schedulers remove failed objects long after their failure.
         let is_removal = self.deleted_titles.is_some()
             && severity > Severity::Info
@@ -215,16 +214,16 @@ impl Rule {
         Severity::from_word(word).filter(|_| self.object.is_none())
     }
 
-    pub(crate) fn subject<'a>(&'a self, event: &Facts<'a>) -> Option<Cow<'a, str>> {
-        self.first(&self.subject, event, Some)
+    pub(crate) fn subject<'a>(&'a self, event: &Facts<'a>, fields: &FieldCache<'a>) -> Option<Cow<'a, str>> {
+        self.first(&self.subject, event, fields, Some)
     }
 
-    pub(crate) fn node<'a>(&'a self, event: &Facts<'a>) -> Option<Cow<'a, str>> {
-        self.first(&self.node, event, Some)
+    pub(crate) fn node<'a>(&'a self, event: &Facts<'a>, fields: &FieldCache<'a>) -> Option<Cow<'a, str>> {
+        self.first(&self.node, event, fields, Some)
     }
 
-    pub(crate) fn is_change<'a>(&'a self, event: &Facts<'a>) -> Option<bool> {
-        self.first(&self.change, event, |word| answer_of(&word))
+    pub(crate) fn is_change<'a>(&'a self, event: &Facts<'a>, fields: &FieldCache<'a>) -> Option<bool> {
+        self.first(&self.change, event, fields, |word| answer_of(&word))
     }
 
     pub(crate) fn has_deleted_titles(&self) -> bool {
@@ -235,23 +234,22 @@ impl Rule {
         self.object.is_some()
     }
 
-    pub(crate) fn status<'a>(&'a self, event: &Facts<'a>) -> Option<ObjectStatus<'a>> {
-        let state = self.first(&self.state, event, Some)?;
-        let phase = self.first(&self.phase, event, |word| Phase::from_word(&word));
+    pub(crate) fn status<'a>(&'a self, event: &Facts<'a>, fields: &FieldCache<'a>) -> Option<ObjectStatus<'a>> {
+        let state = self.first(&self.state, event, fields, Some)?;
+        let phase = self.first(&self.phase, event, fields, |word| Phase::from_word(&word));
         Some(ObjectStatus {
             state,
             phase: phase.unwrap_or_default(),
-            instance: self.first(&self.instance, event, Some).unwrap_or_default(),
+            instance: self.first(&self.instance, event, fields, Some).unwrap_or_default(),
         })
     }
 
-    pub(crate) fn relations<'a>(&'a self, event: &Facts<'a>) -> Vec<Relation<'a>> {
+    pub(crate) fn relations<'a>(&'a self, event: &Facts<'a>, fields: &FieldCache<'a>) -> Vec<Relation<'a>> {
         let mut relations = Vec::new();
         if let Some(object) = self.object_for(&self.relations, event) {
-            let fields = FieldCache::of(object);
             let evaluator = self.evaluator(event);
             let scope =
-                Scope::new(event, object, fields.as_ref()).with_evaluator(evaluator.as_ref());
+                Scope::new(event, object, Some(fields)).with_evaluator(evaluator.as_ref());
             for rule in &self.relations {
                 rule.push_all(scope, event, &mut relations);
             }
@@ -289,12 +287,12 @@ impl Rule {
         &self,
         parts: &'a [Part],
         event: &Facts<'a>,
+        fields: &FieldCache<'a>,
         accept: impl Fn(Cow<'a, str>) -> Option<T>,
     ) -> Option<T> {
         let object = self.object_for(parts, event)?;
-        let fields = (parts.len() > 1).then(|| FieldCache::of(object)).flatten();
         let evaluator = self.evaluator(event);
-        let scope = Scope::new(event, object, fields.as_ref()).with_evaluator(evaluator.as_ref());
+        let scope = Scope::new(event, object, Some(fields)).with_evaluator(evaluator.as_ref());
         scope.first(parts, accept)
     }
 

@@ -10,6 +10,7 @@ use tidings_encoding::{
 };
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use crate::applied_rules::{AppliedRules, RuleChain};
 use crate::built_in::{BuiltIn, RuleFiles};
 use crate::default_sentence::DefaultSentence;
 use crate::facts::{ACTIONS, Facts, may_state_severity};
@@ -112,9 +113,15 @@ impl Rules {
             || ACTIONS.iter().any(|(_, action)| action.contains(word))
     }
 
+    /// The event with its rules, for a caller that needs several results.
+    #[inline]
+    pub fn apply_to<'a>(&'a self, event: &EventView<'a>) -> AppliedRules<'a> {
+        self.apply_to_facts(Facts::of_view(event))
+    }
+
     /// How serious an event is: what its payload states in `Severity` or `severity`, otherwise what a rule derives.
     pub fn severity(&self, event: &EventView<'_>) -> Severity {
-        self.severity_of(&self.facts_of(event))
+        self.apply_to(event).severity()
     }
 
     /// The severity of all events of a type whose publishers state none. `None` if it depends on their content.
@@ -133,23 +140,22 @@ impl Rules {
     /// The node that an event is about: the one that a rule names, otherwise the sender. Empty if no rule names one and a
     /// server copied the event from another system.
     pub fn node<'a>(&'a self, event: &EventView<'a>) -> Cow<'a, str> {
-        self.node_of(&self.facts_of(event))
+        self.apply_to(event).node()
     }
 
     /// The readable name of an event's object, such as `web.app[0]`; its key if no rule names one.
     pub fn subject<'a>(&'a self, event: &EventView<'a>) -> Cow<'a, str> {
-        self.subject_of(&self.facts_of(event))
+        self.apply_to(event).subject()
     }
 
     /// Whether an event is a change, such as a new version of a job, and not a routine update of a status.
     pub fn is_change(&self, event: &EventView<'_>) -> bool {
-        self.is_change_of(&self.facts_of(event))
+        self.apply_to(event).is_change()
     }
 
     /// The state that an event reports of its object. `None` if no rule names one.
     pub fn status<'a>(&'a self, event: &EventView<'a>) -> Option<ObjectStatus<'a>> {
-        let event = self.facts_of(event);
-        self.rules_for(&event).find_map(|rule| rule.status(&event))
+        self.apply_to(event).status()
     }
 
     /// What an event says about its object, in addition to its state.
@@ -159,14 +165,12 @@ impl Rules {
 
     /// The step of a rollout that an event begins or ends.
     pub fn rollout_step(&self, event: &EventView<'_>) -> Option<RolloutStep> {
-        self.rollout_step_of(&self.facts_of(event))
+        self.apply_to(event).rollout_step()
     }
 
     /// The other objects that an event is about or belongs to.
     pub fn relations<'a>(&'a self, event: &EventView<'a>) -> Vec<Relation<'a>> {
-        let event = self.facts_of(event);
-        let mut relations = self.rules_for(&event).map(|rule| rule.relations(&event));
-        relations.find(|it| !it.is_empty()).unwrap_or_default()
+        self.apply_to(event).relations()
     }
 
     /// Whether an event has lines that a program has printed.
@@ -205,26 +209,25 @@ impl Rules {
 
     /// A readable sentence about an event. `None` if no rule makes one.
     pub fn summary(&self, event: &EventView<'_>) -> Option<Summary> {
-        self.summary_of(&self.facts_of(event))
+        self.apply_to(event).summary()
     }
 
     /// The sentence of an event that no rule describes. `None` if a rule does, or if its payload has no message.
     pub fn default_sentence<'a>(&'a self, event: &EventView<'a>) -> Option<DefaultSentence<'a>> {
-        let event = self.facts_of(event);
-        let sentence = self.default_sentence_of(&event);
-        sentence.filter(|_| self.summary_of(&event).is_none())
+        let applied = self.apply_to(event);
+        applied.default_sentence().filter(|_| applied.summary().is_none())
     }
 
     /// The sentence of a rule, or else the default one.
     pub fn sentence(&self, event: &EventView<'_>) -> Option<String> {
-        let event = self.facts_of(event);
-        let of_rule = self.summary_of(&event).map(|it| it.to_string());
-        of_rule.or_else(|| self.default_sentence_of(&event).map(|it| it.to_string()))
+        let applied = self.apply_to(event);
+        let of_rule = applied.summary().map(|it| it.to_string());
+        of_rule.or_else(|| applied.default_sentence().map(|it| it.to_string()))
     }
 
     /// Like [`Rules::summary`], for a decoded event.
     pub fn summary_of_event<'a>(&self, event: impl Into<Facts<'a>>) -> Option<Summary> {
-        self.summary_of(&self.without_placeholder(event.into()))
+        self.apply_to_facts(event.into()).summary()
     }
 
     /// A readable sentence about an entry of the state. `None` if there is no rule for its topic.
@@ -234,12 +237,12 @@ impl Rules {
 
     /// Everything that the rules derive from an event.
     pub fn describe(&self, event: &EventView<'_>) -> Description {
-        self.description_of(&self.facts_of(event))
+        self.apply_to(event).description()
     }
 
     /// Like [`Rules::describe`], for a decoded event.
     pub fn describe_event<'a>(&self, event: impl Into<Facts<'a>>) -> Description {
-        self.description_of(&self.without_placeholder(event.into()))
+        self.apply_to_facts(event.into()).description()
     }
 
     /// Appends `,"Summary":{…}` with the [`Description`] of an event.
@@ -362,6 +365,15 @@ impl Rules {
         topic: &str,
         r#type: &str,
     ) -> impl Iterator<Item = &'a Rule> + use<'a> {
+        self.chain_of(source, topic, r#type).into_iter().flatten()
+    }
+
+    fn apply_to_facts<'a>(&'a self, event: Facts<'a>) -> AppliedRules<'a> {
+        let chain = self.chain_of(&event.source, &event.topic, &event.r#type);
+        AppliedRules::new(self.built_in(), chain, self.without_placeholder(event))
+    }
+
+    fn chain_of(&self, source: &str, topic: &str, r#type: &str) -> RuleChain<'_> {
         let built_in = self.built_in();
         let registered = self.registered_rule(topic, r#type);
         let of_prefix = built_in
@@ -377,78 +389,7 @@ impl Rules {
             of_prefix.map(|(_, rule)| rule),
             built_in.of_all.as_ref(),
         ];
-        rules.into_iter().flatten().map(|rule| &**rule)
-    }
-
-    fn severity_of<'a>(&'a self, event: &Facts<'a>) -> Severity {
-        let derived = || self.rules_for(event).find_map(|rule| rule.severity(event));
-        event.stated_severity().or_else(derived).unwrap_or_default()
-    }
-
-    fn is_change_of<'a>(&'a self, event: &Facts<'a>) -> bool {
-        self.rules_for(event).find_map(|rule| rule.is_change(event)) == Some(true)
-    }
-
-    fn rollout_step_of(&self, event: &Facts<'_>) -> Option<RolloutStep> {
-        self.built_in()
-            .rollouts
-            .iter()
-            .find_map(|rule| rule.step(event))
-    }
-
-    fn node_of<'a>(&'a self, event: &Facts<'a>) -> Cow<'a, str> {
-        let named = self.rules_for(event).find_map(|rule| rule.node(event));
-        named.unwrap_or_else(
-            || match self.copied_sources().any(|it| it == event.source) {
-                true => Cow::Borrowed(""),
-                false => event.node.clone(),
-            },
-        )
-    }
-
-    fn subject_of<'a>(&'a self, event: &Facts<'a>) -> Cow<'a, str> {
-        let named = self.rules_for(event).find_map(|rule| rule.subject(event));
-        named.unwrap_or_else(|| event.key())
-    }
-
-    fn summary_of<'a>(&'a self, event: &Facts<'a>) -> Option<Summary> {
-        let (title, details) = self
-            .rules_for(event)
-            .find_map(|rule| rule.sentence(event))?;
-        let node = self.node_of(event).into_owned();
-        Some(Summary {
-            title,
-            details,
-            node,
-        })
-    }
-
-    fn default_sentence_of<'a>(&'a self, event: &Facts<'a>) -> Option<DefaultSentence<'a>> {
-        DefaultSentence::of(event, || self.subject_of(event))
-    }
-
-    fn description_of<'a>(&'a self, event: &Facts<'a>) -> Description {
-        let mut output = self.rules_for(event).map(|rule| rule.output(event));
-        let mut description = Description::default();
-        description.is_change = self.is_change_of(event);
-        description.output = output.find(|it| !it.is_empty()).unwrap_or_default();
-        if let Some(summary) = self.summary_of(event) {
-            description.sentence = summary.to_string();
-            description.title = summary.title;
-            description.details = summary.details;
-            description.node = summary.node;
-        } else {
-            description.node = self.node_of(event).into_owned();
-            if let Some(sentence) = self.default_sentence_of(event) {
-                description.sentence = sentence.to_string();
-                description.details = vec![sentence.message()];
-                description.title = sentence.title;
-            }
-        }
-        description.severity = self.severity_of(event);
-        description.subject = self.subject_of(event).into_owned();
-        description.rollout = self.rollout_step_of(event);
-        description
+        rules.map(|rule| rule.map(|it| &**it))
     }
 }
 

@@ -7,7 +7,7 @@ use tidings_encoding::EventView;
 use tidings_encoding::end_of_string;
 use tidings_encoding::{escaped, is_plain, may_have_optional_escapes, without_optional_escapes};
 use tidings_encoding::{scalars_of, string_of, unescape};
-use tidings_rules::Rules;
+use tidings_rules::{AppliedRules, Rules, Summary};
 
 /// How much of a payload the web page shows in its list, in bytes.
 const SHOWN_BYTES_MAX: usize = 200;
@@ -32,16 +32,7 @@ impl<'a> SearchedEvent<'a> {
 
     /// The searched fields except `Id` and the payload, escaped as in JSON.
     pub(super) fn escaped_fields(&self) -> impl Iterator<Item = &'a str> + use<'a> {
-        let view = self.view;
-        let fields = [
-            view.topic_escaped(),
-            view.type_escaped(),
-            view.key_escaped(),
-            view.node_escaped(),
-            view.namespace_escaped(),
-            view.source_escaped(),
-        ];
-        fields.into_iter().chain(view.filter_keys_escaped())
+        escaped_fields(self.view)
     }
 
     /// The payload without optional escape sequences.
@@ -54,10 +45,7 @@ impl<'a> SearchedEvent<'a> {
     /// The sentence about the event, or what the web page shows instead.
     pub(super) fn sentence(&self) -> &str {
         self.sentence
-            .get_or_init(|| match self.rules.summary(self.view) {
-                Some(summary) => summary.to_string(),
-                None => readable_payload(self.view.payload()),
-            })
+            .get_or_init(|| sentence_of(self.view, self.rules.summary(self.view)))
     }
 
     /// The sentence that the event has instead if no rule describes it, escaped as in JSON. Indexes need not know it,
@@ -80,9 +68,8 @@ impl<'a> SearchedEvent<'a> {
 /// the other fields but `Index`, `Time` and `Publisher`, the payload, the subject and the sentence.
 ///
 /// A text with escape sequences is passed both with and without them, because searches find either.
-pub fn searched_texts(event: &EventView<'_>, rules: &Rules, each: &mut dyn FnMut(&str)) {
-    let searched = SearchedEvent::new(event, rules);
-    for field in searched.escaped_fields() {
+pub fn searched_texts(event: &EventView<'_>, rules: &AppliedRules<'_>, each: &mut dyn FnMut(&str)) {
+    for field in escaped_fields(event) {
         each(field);
         if let Cow::Owned(decoded) = unescape(field) {
             each(&decoded);
@@ -97,14 +84,31 @@ pub fn searched_texts(event: &EventView<'_>, rules: &Rules, each: &mut dyn FnMut
             }
         }
         if may_have_optional_escapes(payload.as_bytes()) {
-            each(&String::from_utf8_lossy(searched.canonical_payload()));
+            each(&String::from_utf8_lossy(&without_optional_escapes(payload)));
         }
     }
-    each(&rules.subject(event));
-    each(searched.sentence());
-    if let Cow::Owned(sentence) = searched.escaped_sentence() {
-        each(&String::from_utf8_lossy(&sentence));
+    each(&rules.subject());
+    let sentence = sentence_of(event, rules.summary());
+    each(&sentence);
+    if !is_plain(&sentence) {
+        each(&String::from_utf8_lossy(&escaped(&sentence)));
     }
+}
+
+fn escaped_fields<'a>(event: &EventView<'a>) -> impl Iterator<Item = &'a str> + use<'a> {
+    let fields = [
+        event.topic_escaped(),
+        event.type_escaped(),
+        event.key_escaped(),
+        event.node_escaped(),
+        event.namespace_escaped(),
+        event.source_escaped(),
+    ];
+    fields.into_iter().chain(event.filter_keys_escaped())
+}
+
+fn sentence_of(event: &EventView<'_>, summary: Option<Summary>) -> String {
+    summary.map_or_else(|| readable_payload(event.payload()), |it| it.to_string())
 }
 
 /// The beginning of a payload as the web page shows it: `port 8080 · tags [a, b]`.
