@@ -17,7 +17,7 @@ use tidings_timeline::{CommandGroup, Stamper};
 use tokio::sync::{mpsc, oneshot};
 use ulid::Ulid;
 
-/// The longest pause after a step while publishers keep the server busy. An incident needs a few steps, and must open
+/// The longest pause after a step while publishers saturate the server. An incident needs a few steps, and must open
 /// within a minute.
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 
@@ -77,8 +77,7 @@ impl Stepper {
         stop: blocking::Receiver<()>,
         limit: &Limit,
     ) {
-        let history = || self.replica.broker().history();
-        let mut pace = Pace::new(stop, &*history());
+        let mut pace = Pace::new(stop, Arc::clone(&self.indexes));
         // An incident is not about the server that happens to lead, so its events have no node.
         let mut stamper = Stamper::new("", SOURCE, Ulid::generate().random());
         let mut current = None;
@@ -98,7 +97,7 @@ impl Stepper {
                     "the tracker has panicked: please report this bug with the log",
                 ))
             }));
-            if pace.pause_at_most(PAUSE_MAX, &*history()).is_err() {
+            if pace.pause_at_most(PAUSE_MAX).is_err() {
                 return;
             }
         }

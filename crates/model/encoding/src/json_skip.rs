@@ -150,7 +150,7 @@ fn classify(block: &[u8; BLOCK_BYTES], opening: u8, closing: u8) -> (u64, u64) {
 
 /// Packs bytes that are 0 or 1 into bits.
 #[inline(always)]
-fn bits_of(flags: &[u8; BLOCK_BYTES]) -> u64 {
+pub fn bits_of(flags: &[u8; BLOCK_BYTES]) -> u64 {
     /// Moves the lowest bits of eight bytes into the highest byte.
     const GATHER: u64 = 0x0102_0408_1020_4080;
     let mut bits = 0;

@@ -60,7 +60,7 @@ pub use index::Index;
 pub use json_cursor::{
     JsonCursor, Scalar, fields_of, items_of, scalars_of, string_of, text_from_field, unescape,
 };
-pub use json_skip::{ContainerScan, end_of_string};
+pub use json_skip::{ContainerScan, bits_of, end_of_string};
 pub use json_text::{
     escaped, is_plain, may_escape_differently, may_have_optional_escapes, push_json_string,
     push_minified, unescaped, without_optional_escapes,

@@ -1,7 +1,9 @@
 //! Keeps long questions and the indexer from delaying publishers.
 //!
 //! A low priority is not enough: the kernel lets a thread finish its time slice, which is longer than a publisher's
-//! request. So long questions also take turns on all cores but one.
+//! request. So both also yield their core often, and long questions take turns on all cores but one. They yield only
+//! between pieces of work, when they hold no lock. The scheduler's idle class would stop them anywhere, and on a busy
+//! machine publishers would then wait for their locks.
 
 use std::cell::Cell;
 use std::sync::LazyLock;
@@ -10,8 +12,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
-/// On a core that another thread keeps busy, the indexer gets a tenth of the time.
-pub(crate) const INDEXER_NICENESS: i32 = 10;
+/// On a core that another thread keeps busy, the indexer gets a quarter of the time. With less, it would fall behind beside
+/// long questions, which would make those longer still.
+pub(crate) const INDEXER_NICENESS: i32 = 5;
 /// A question gets a third of such a core, because a client is waiting for the response.
 const QUESTION_NICENESS: i32 = 3;
 /// After this time, a question moves to the background. Most are answered earlier.
@@ -20,11 +23,16 @@ const FOREGROUND_TIME: Duration = Duration::from_millis(5);
 const FOREGROUND_TIME_UNDER_LOAD: Duration = Duration::from_micros(300);
 /// How long a question runs before the next one does.
 const TURN_TIME: Duration = Duration::from_millis(4);
+/// A thread that keeps a yielded core for this long does not just handle a request.
+const YIELD_TIME_MAX: Duration = Duration::from_millis(2);
+/// After that, only the priorities divide the core for this long. Linux charges each yield like a whole time slice, so a
+/// thread that kept yielding to such a thread would hardly advance.
+const UNYIELDING_TIME: Duration = Duration::from_millis(100);
 
-static TURNS: LazyLock<Turns> = LazyLock::new(|| {
-    let cores = thread::available_parallelism().map_or(1, usize::from);
-    Turns::new(cores.saturating_sub(1).max(1) as u64)
-});
+/// The cores that this process may use.
+pub(crate) static CORES: LazyLock<usize> =
+    LazyLock::new(|| thread::available_parallelism().map_or(1, usize::from));
+static TURNS: LazyLock<Turns> = LazyLock::new(|| Turns::new(CORES.saturating_sub(1).max(1) as u64));
 
 /// A semaphore that admits threads in the order of their arrival.
 struct Turns {
@@ -95,7 +103,7 @@ impl Turn {
 
     /// Lets threads run that wait for this core. If the turn is over, waits until the other questions have had theirs.
     pub(crate) fn renew(&mut self) {
-        thread::yield_now();
+        yield_core();
         if self.began.elapsed() >= TURN_TIME {
             TURNS.release();
             TURNS.acquire();
@@ -107,6 +115,20 @@ impl Turn {
 impl Drop for Turn {
     fn drop(&mut self) {
         TURNS.release();
+    }
+}
+
+/// Lets threads run that wait for the core of the calling thread, unless they keep it busy.
+pub(crate) fn yield_core() {
+    thread_local! {
+        static UNYIELDING_UNTIL: Cell<Option<Instant>> = const { Cell::new(None) };
+    }
+    let began = Instant::now();
+    if UNYIELDING_UNTIL.get().is_none_or(|until| began >= until) {
+        thread::yield_now();
+        if began.elapsed() >= YIELD_TIME_MAX {
+            UNYIELDING_UNTIL.set(Some(Instant::now() + UNYIELDING_TIME));
+        }
     }
 }
 

@@ -1,7 +1,6 @@
 //! Reads frames of the history, and builds their index.
 
 use std::io;
-use std::ops::Range;
 
 use bytes::Bytes;
 use thiserror::Error;
@@ -10,14 +9,17 @@ use tidings_rules::Rules;
 use tidings_timeline::{HistoryError, HistoryReader, Segment};
 
 use super::builder::PartBuilder;
-use super::file::{FileEncoder, FileError};
-use super::part::Layout;
+use super::draft::Draft;
+use super::file::FileError;
+use crate::background::yield_core;
 use crate::lines::split_lines;
 use crate::question::Order;
 
 /// Size of a read, which takes about a millisecond to index.
 const READ_BYTES: usize = 120 << 10;
 const READ_FRAMES_MAX: u64 = 1_024;
+/// Other threads get the core after each piece of this size, which takes about a tenth of a millisecond.
+const PIECE_BYTES: u64 = 16 << 10;
 
 #[derive(Debug, Error)]
 pub(super) enum BuildError {
@@ -36,10 +38,9 @@ pub(super) enum BuildError {
 }
 
 /// Builds parts of one segment.
-pub(super) struct Build<'a, 'r> {
+pub(super) struct Build<'a> {
     pub(super) history: &'a dyn HistoryReader,
-    pub(super) rules: &'r Rules,
-    pub(super) layout: Layout,
+    pub(super) rules: &'a Rules,
     pub(super) segment: Segment,
     /// Of the segment, before its first line is read.
     pub(super) erasure_version: u64,
@@ -47,30 +48,24 @@ pub(super) struct Build<'a, 'r> {
     pub(super) before_read: &'a mut dyn FnMut(Index) -> Result<(), BuildError>,
 }
 
-impl<'r> Build<'_, 'r> {
-    /// The content of the index file of a sealed segment, with at most about this percentage of its size.
-    pub(super) fn file(mut self, percent_max: u64) -> Result<Bytes, BuildError> {
-        let (segment, layout) = (self.segment, self.layout);
-        let mut encoder = FileEncoder::new(segment, layout, self.erasure_version);
-        let mut next = segment.first;
-        while next < segment.end {
-            let builder = self.part(next..segment.end)?;
-            let share = builder.header().bytes * percent_max / 100;
-            let (header, sections) =
-                builder.finish(share.saturating_sub(layout.part_overhead_bytes()));
-            next = header.frames.end;
-            encoder.push(header, sections)?;
+impl Build<'_> {
+    /// Completes a draft that begins with the sealed segment, and returns the content of its index file.
+    pub(super) fn file(mut self, mut draft: Draft) -> Result<Bytes, BuildError> {
+        loop {
+            self.fill(&mut draft.open)?;
+            draft.close_part(self.rules);
+            if draft.end() >= self.segment.end {
+                return Ok(draft.into_file(self.segment, self.erasure_version)?);
+            }
         }
-        Ok(encoder.finish()?)
     }
 
-    /// Adds frames to a new part until it is full.
-    pub(super) fn part(&mut self, frames: Range<Index>) -> Result<PartBuilder<'r>, BuildError> {
-        let mut builder = PartBuilder::new(frames.start, self.rules, self.layout);
-        while builder.header().frames.end < frames.end && !builder.is_full() {
+    /// Adds the segment's further frames to a part until it is full.
+    pub(super) fn fill(&mut self, builder: &mut PartBuilder) -> Result<(), BuildError> {
+        while builder.header().frames.end < self.segment.end && !builder.is_full() {
             let next = builder.header().frames.end;
             (self.before_read)(next)?;
-            let end = frames.end.get().min(next.get() + READ_FRAMES_MAX);
+            let end = self.segment.end.get().min(next.get() + READ_FRAMES_MAX);
             let wanted: Vec<Index> = (next.get()..end).map(Index).collect();
             let (lines, count) = self.history.read_stored(&wanted, READ_BYTES)?;
             if count == 0 {
@@ -81,12 +76,17 @@ impl<'r> Build<'_, 'r> {
                 return Err(BuildError::Erased);
             }
             for line in split_lines(&lines, Order::OldestFirst) {
-                if !builder.is_full() {
-                    builder.push(line)?;
+                if builder.is_full() {
+                    break;
+                }
+                let piece = builder.header().bytes / PIECE_BYTES;
+                builder.push(line, self.rules)?;
+                if builder.header().bytes / PIECE_BYTES != piece {
+                    yield_core();
                 }
             }
         }
-        Ok(builder)
+        Ok(())
     }
 }
 

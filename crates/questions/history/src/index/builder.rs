@@ -6,17 +6,19 @@ use bytes::Bytes;
 use foldhash::fast::RandomState;
 use tidings_encoding::{EventView, FrameError, FrameView, Index};
 use tidings_filter::searched_texts;
-use tidings_rules::Rules;
+use tidings_rules::{AppliedRules, Rules};
 
 use super::code_grams;
 use super::column::Column;
-use super::dictionary::{BlockCounter, DictionaryWriter, TokenCollector};
+use super::dictionary::BlockCounter;
 use super::ids::IdWriter;
 use super::keys;
 use super::part::{BySection, Layout, PartHeader, SHARDS, Section, VALUE_SECTIONS};
+use super::postings::split_table;
 use super::shapes::{Shape, Shapes, Topic};
-use super::tokens::for_each_token;
+use super::token_collector::TokenCollector;
 use super::values::ValuesWriter;
+use crate::background::yield_core;
 
 /// A part ends after the frame that reaches one of these. They bound the memory of building it, and of a question.
 const EVENTS_MAX: usize = 65_000;
@@ -27,8 +29,7 @@ const KEYS_MAX: usize = 500_000;
 const TOKEN_MEMORY_MAX: usize = 16 << 20;
 
 /// Collects consecutive frames.
-pub(super) struct PartBuilder<'a> {
-    rules: &'a Rules,
+pub(super) struct PartBuilder {
     header: PartHeader,
     shapes: Shapes,
     /// The numbers of shapes, topics and nodes by their names.
@@ -38,9 +39,8 @@ pub(super) struct PartBuilder<'a> {
     node_names: Vec<String>,
     /// One for each topic.
     blocks: Vec<BlockCounter>,
-    /// One for each topic; `None` once they have exceeded their memory.
-    tokens: Option<Vec<TokenCollector>>,
-    token_memory: usize,
+    /// `None` once they have exceeded their memory.
+    tokens: Option<TokenCollector>,
     events: Vec<Row>,
     /// The hash of a key, and an event that has it.
     keys: Vec<(u32, u32)>,
@@ -61,10 +61,9 @@ struct Row {
     surplus: u32,
 }
 
-impl<'a> PartBuilder<'a> {
-    pub(super) fn new(first: Index, rules: &'a Rules, layout: Layout) -> PartBuilder<'a> {
+impl PartBuilder {
+    pub(super) fn new(first: Index, rules: &Rules, layout: Layout) -> PartBuilder {
         PartBuilder {
-            rules,
             header: PartHeader {
                 frames: first..first,
                 events: 0,
@@ -81,8 +80,7 @@ impl<'a> PartBuilder<'a> {
             node_numbers: Numbers::default(),
             node_names: Vec::new(),
             blocks: Vec::new(),
-            tokens: Some(Vec::new()),
-            token_memory: 0,
+            tokens: Some(TokenCollector::new()),
             events: Vec::new(),
             keys: Vec::new(),
             ids: IdWriter::default(),
@@ -102,38 +100,40 @@ impl<'a> PartBuilder<'a> {
             || self.keys.len() >= KEYS_MAX
     }
 
-    /// Adds the raw line of the next frame.
-    pub(super) fn push(&mut self, stored: &[u8]) -> Result<(), FrameError> {
+    /// Adds the raw line of the next frame. The rules are those with which it was created.
+    pub(super) fn push(&mut self, stored: &[u8], rules: &Rules) -> Result<(), FrameError> {
         let readable = tidings_encoding::make_readable(stored);
         self.header.is_readable &= readable.is_none();
         let frame = FrameView::parse_stored(readable.as_deref().unwrap_or(stored))?;
         for event in frame.events() {
-            self.push_event(event);
+            self.push_event(event, rules);
         }
         self.header.frames.end = self.header.frames.end.next();
         self.header.bytes += stored.len() as u64;
+        self.header.events = self.events.len() as u32;
         Ok(())
     }
 
-    fn push_event(&mut self, event: &EventView<'_>) {
+    fn push_event(&mut self, event: &EventView<'_>, rules: &Rules) {
         let number = self.events.len() as u32;
         let frames = self.header.frames.end.get() - self.header.frames.start.get();
         let micros = event.time().as_unix_micros();
         let (earliest, latest) = self.header.micros;
         self.header.micros = (earliest.min(micros), latest.max(micros));
-        let node = self.rules.node(event);
+        let applied = rules.apply_to(event);
+        let node = applied.node();
         let row = Row {
             second: micros.div_euclid(1_000_000),
-            shape: self.shape_of(event),
+            shape: self.shape_of(event, &applied, rules),
             node: number_of(&mut self.node_numbers, node.as_bytes(), || {
                 self.node_names.push(node.clone().into_owned());
             }),
             surplus: number.saturating_sub(frames as u32),
         };
         let filter_keys = event.filter_keys();
-        let relations = self.rules.relations(event);
+        let relations = applied.relations();
         let related = relations.iter().map(|relation| &relation.key);
-        let subject = self.rules.subject(event);
+        let subject = applied.subject();
         // Other sources know a node by its name, and not by its key.
         let own_name = (!node.is_empty() && subject == node).then_some(&node);
         for key in filter_keys
@@ -151,28 +151,27 @@ impl<'a> PartBuilder<'a> {
             .resize(self.shapes.topics.len(), BlockCounter::default());
         let block = self.blocks[topic_number].next_block(number, self.header.layout);
         self.shapes.topics[topic_number].places = self.blocks[topic_number].places;
+        let topic = topic_number as u32;
         self.events.push(row);
         let (key, sender, publisher) = (event.key(), event.node(), event.publisher());
         (self.values).push(topic_number, [&key, &subject, &sender, &publisher]);
 
-        let Some(collectors) = &mut self.tokens else {
+        let Some(tokens) = &mut self.tokens else {
             return;
         };
-        collectors.resize_with(self.shapes.topics.len(), TokenCollector::default);
-        let (tokens, memory) = (&mut collectors[topic_number], &mut self.token_memory);
-        let mut add = |text: &str| for_each_token(text, |it| *memory += tokens.add(it, block));
-        searched_texts(event, self.rules, &mut add);
+        let mut add = |text: &str| tokens.add(text, topic, block);
+        searched_texts(event, &applied, &mut add);
         add(&node);
         if !is_ulid {
             add(&id);
         }
-        if self.token_memory > TOKEN_MEMORY_MAX {
+        if tokens.memory_bytes() > TOKEN_MEMORY_MAX {
             self.tokens = None;
         }
     }
 
-    fn shape_of(&mut self, event: &EventView<'_>) -> u32 {
-        let severity = Shape::encode_severity(self.rules.severity(event));
+    fn shape_of(&mut self, event: &EventView<'_>, applied: &AppliedRules<'_>, rules: &Rules) -> u32 {
+        let severity = Shape::encode_severity(applied.severity());
         let (namespace, topic) = (event.namespace(), event.topic());
         let (r#type, source) = (event.type_(), event.source());
         self.name.clear();
@@ -181,7 +180,7 @@ impl<'a> PartBuilder<'a> {
             // UTF-8 never has this byte.
             self.name.push(0xff);
         }
-        let is_change = self.rules.is_change(event);
+        let is_change = applied.is_change();
         self.name.extend([severity, u8::from(is_change)]);
         let Shapes { shapes, topics } = &mut self.shapes;
         number_of(&mut self.shape_numbers, &self.name, || {
@@ -193,7 +192,7 @@ impl<'a> PartBuilder<'a> {
                 });
             });
             shapes.push(Shape {
-                fingerprint: (self.rules.fingerprint(&source, &topic, &r#type) & !1)
+                fingerprint: (rules.fingerprint(&source, &topic, &r#type) & !1)
                     | u64::from(is_change),
                 namespace: namespace.into_owned(),
                 topic: topic.into_owned(),
@@ -205,29 +204,29 @@ impl<'a> PartBuilder<'a> {
         })
     }
 
-    /// The part, with as many sections as fit into `bytes_max`.
-    pub(super) fn finish(mut self, bytes_max: u64) -> (PartHeader, BySection<Bytes>) {
+    /// The sections for the frames so far, before [`stored_sections`]. Further frames can follow.
+    pub(super) fn sections(&mut self, is_for_file: bool) -> BySection<Bytes> {
         let (layout, mut sections) = (self.header.layout, BySection::new());
-        let mut set = |section, bytes| *sections.get_mut(section) = Some(layout.encode(bytes));
-        if let Some(collectors) = self.tokens {
-            let (mut words, mut codes) = Default::default();
-            for (tokens, topic) in collectors.into_iter().zip(&mut self.shapes.topics) {
-                topic.tokens = tokens.write(&mut words, &mut codes);
+        let mut set = |section, bytes| {
+            *sections.get_mut(section) = Some(Layout::Plain.encode(bytes));
+            yield_core();
+        };
+        if let Some(tokens) = &self.tokens {
+            let mut dictionaries = Default::default();
+            for (number, topic) in self.shapes.topics.iter_mut().enumerate() {
+                topic.tokens = tokens.write(number, &mut dictionaries);
+                yield_core();
             }
-            set(Section::Trigrams, DictionaryWriter::trigrams(&words));
-            if layout == Layout::Compact {
-                let filters = code_grams::encode(DictionaryWriter::text(&codes));
-                for (shard, filter) in (0..SHARDS).zip(filters) {
-                    set(Section::CodeGrams(shard), filter);
-                }
-            }
+            let [words, codes] = dictionaries;
+            set(Section::Trigrams, words.trigrams());
             let ((words, word_postings), (codes, code_postings)) = (words.finish(), codes.finish());
             set(Section::Words, words);
             set(Section::WordPostings, word_postings);
             set(Section::Codes, codes);
             set(Section::CodePostings, code_postings);
         }
-        self.keys.sort_unstable();
+        // This sort only merges the new keys with those that an earlier call has sorted.
+        self.keys.sort();
         self.keys.dedup();
         if layout == Layout::Compact {
             for shard in 0..SHARDS {
@@ -241,8 +240,8 @@ impl<'a> PartBuilder<'a> {
             set(Section::KeyHashes, hashes);
             set(Section::KeyPostings, postings);
         }
-        set(Section::Ids, self.ids.finish());
-        for (section, bytes) in self.values.sections() {
+        set(Section::Ids, self.ids.section());
+        for (section, bytes) in self.values.sections(is_for_file) {
             set(section, bytes);
         }
         let first_second = self.header.micros.0.div_euclid(1_000_000);
@@ -263,18 +262,37 @@ impl<'a> PartBuilder<'a> {
             Section::NodeNames,
             postcard::to_stdvec(&self.node_names).expect(encoded),
         );
+        sections
+    }
+}
 
-        for dispensable in dispensable_sections() {
-            let bytes: usize = sections.values().map(Bytes::len).sum();
-            if bytes as u64 > bytes_max {
-                for section in dispensable {
-                    (sections.get_mut(section)).take_if(|bytes| !is_empty_id_list(section, bytes));
-                }
+/// The sections of a part as a file with this layout stores them.
+pub(super) fn stored_sections(mut sections: BySection<Bytes>, layout: Layout) -> BySection<Bytes> {
+    if layout == Layout::Compact {
+        let codes = sections.get(Section::Codes);
+        let filters = codes.map(|codes| code_grams::encode(split_table(codes).0));
+        for (shard, filter) in (0..SHARDS).zip(filters.unwrap_or_default()) {
+            *sections.get_mut(Section::CodeGrams(shard)) = Some(filter.into());
+        }
+        for section in sections.0.iter_mut().flatten() {
+            yield_core();
+            *section = layout.encode(std::mem::take(section).into());
+        }
+    }
+    sections
+}
+
+/// As many sections as fit into `bytes_max`.
+pub(super) fn fit_sections(mut sections: BySection<Bytes>, bytes_max: u64) -> BySection<Bytes> {
+    for dispensable in dispensable_sections() {
+        let bytes: usize = sections.values().map(Bytes::len).sum();
+        if bytes as u64 > bytes_max {
+            for section in dispensable {
+                (sections.get_mut(section)).take_if(|bytes| !is_empty_id_list(section, bytes));
             }
         }
-        self.header.events = self.events.len() as u32;
-        (self.header, sections)
     }
+    sections
 }
 
 /// What is left out if a part exceeds its size, in this order.

@@ -8,16 +8,13 @@
 //! ```
 //! The nth token has the nth list of the postings.
 
-use std::hash::BuildHasher as _;
 use std::ops::Range;
 
-use foldhash::fast::RandomState;
-use hashbrown::HashTable;
 use memchr::memmem::Finder;
 
 use super::part::Layout;
 use super::postings::{PostingsWriter, STRIDE, push_table, split_table};
-use super::tokens::{Piece, is_code};
+use super::tokens::Piece;
 
 /// Events of a topic that share their postings. Larger blocks make the index smaller, and questions read more.
 pub(super) const BLOCK_EVENTS: u32 = 32;
@@ -33,23 +30,6 @@ pub(super) struct BlockCounter {
     /// Each block has [`BLOCK_EVENTS`] places. Those of a block that ends early stay unused.
     pub(super) places: u32,
     span: u32,
-}
-
-/// Collects the tokens of one topic in one namespace.
-#[derive(Default)]
-pub(super) struct TokenCollector {
-    hasher: RandomState,
-    known: HashTable<KnownToken>,
-    /// The tokens without separators.
-    text: Vec<u8>,
-    /// The start of a token in `text`, and a block that has it.
-    occurrences: Vec<(u32, u32)>,
-}
-
-struct KnownToken {
-    start: u32,
-    bytes: u32,
-    last_block: u32,
 }
 
 /// Joins the dictionaries of a part, for words or for codes.
@@ -81,76 +61,15 @@ impl BlockCounter {
     }
 }
 
-impl KnownToken {
-    fn range(&self) -> Range<usize> {
-        self.start as usize..(self.start + self.bytes) as usize
-    }
-}
-
-impl TokenCollector {
-    /// Records that a block has a token. Blocks must not descend. Returns the bytes of memory that this takes.
-    pub(super) fn add(&mut self, token: &[u8], block: u32) -> usize {
-        // Tokens that differ in case stay apart until the end, which saves converting every occurrence.
-        let hash = self.hasher.hash_one(token);
-        let text = &self.text;
-        let memory = match self.known.find_mut(hash, |it| text[it.range()] == *token) {
-            Some(known) if known.last_block == block => return 0,
-            Some(known) => {
-                known.last_block = block;
-                self.occurrences.push((known.start, block));
-                0
-            }
-            None => {
-                let known = KnownToken {
-                    start: self.text.len() as u32,
-                    bytes: token.len() as u32,
-                    last_block: block,
-                };
-                self.occurrences.push((known.start, block));
-                self.text.extend_from_slice(token);
-                let rehash = |it: &KnownToken| self.hasher.hash_one(&self.text[it.range()]);
-                self.known.insert_unique(hash, known, rehash);
-                token.len() + 2 * size_of::<KnownToken>()
-            }
-        };
-        memory + size_of::<(u32, u32)>()
-    }
-
-    /// Appends the tokens to the dictionaries of words and codes. Returns their ranges in the texts of both.
-    pub(super) fn write(
-        mut self,
-        words: &mut DictionaryWriter,
-        codes: &mut DictionaryWriter,
-    ) -> [Range<u32>; 2] {
-        let starts = [words.text.len(), codes.text.len()];
-        self.text.make_ascii_lowercase();
-        self.occurrences.sort_unstable();
-        let mut tokens = self.occurrences.chunk_by(|a, b| a.0 == b.0).peekable();
-        while let Some(occurrences) = tokens.next() {
-            let end = tokens.peek().map_or(self.text.len(), |it| it[0].0 as usize);
-            let token = &self.text[occurrences[0].0 as usize..end];
-            let dictionary = if is_code(token) {
-                &mut *codes
-            } else {
-                &mut *words
-            };
-            dictionary.push(token, occurrences.iter().map(|(_, block)| *block));
-        }
-        [
-            starts[0] as u32..words.text.len() as u32,
-            starts[1] as u32..codes.text.len() as u32,
-        ]
-    }
-}
-
 impl DictionaryWriter {
-    fn push(&mut self, token: &[u8], blocks: impl Iterator<Item = u32>) {
+    /// Adds a token in lower case, with the runs of its blocks.
+    pub(super) fn push(&mut self, token: &[u8], blocks: impl Iterator<Item = Range<u32>>) {
         if self.postings.lists().is_multiple_of(STRIDE) {
             self.offsets.push(self.text.len() as u32);
         }
         self.text.extend_from_slice(token);
         self.text.push(b'\n');
-        self.postings.push(blocks);
+        self.postings.push_runs(blocks);
     }
 
     /// A set of the sequences of three bytes in the tokens. It rules out most absent words without the dictionary.

@@ -42,9 +42,9 @@ impl IdWriter {
         true
     }
 
-    pub(super) fn finish(self) -> Vec<u8> {
+    pub(super) fn section(&self) -> Vec<u8> {
         if self.has_ulid {
-            self.bytes
+            self.bytes.clone()
         } else {
             Vec::new()
         }

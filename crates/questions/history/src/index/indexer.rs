@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::mpsc::{self, Sender};
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{fmt, io};
 
 use tidings_rules::CurrentRules;
@@ -17,9 +17,8 @@ use crate::background::{INDEXER_NICENESS, lower_priority};
 
 /// How often an idle indexer looks for new frames.
 const ROUND_INTERVAL: Duration = Duration::from_millis(500);
-/// While many events arrive, the active segment is indexed only for this long after a question. It is indexed again
-/// when it is sealed.
-const QUESTIONS_TIME: Duration = Duration::from_secs(60);
+/// The same while there are publishers and questions. Each question reads the frames of about this time.
+const SHORT_ROUND_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Maintains the indexes of a history until it is dropped.
 pub struct Indexer {
@@ -46,7 +45,8 @@ impl Indexer {
             .name("indexer".into())
             .spawn(move || {
                 lower_priority(INDEXER_NICENESS);
-                let Err(Stopped) = run(&*history, &shared, &*rules, Pace::new(stopped, &*history));
+                let pace = Pace::new(stopped, Arc::clone(&shared));
+                let Err(Stopped) = run(&*history, &shared, &*rules, pace);
             })?;
         Ok(Indexer {
             indexes,
@@ -68,13 +68,23 @@ fn run(
 ) -> Result<std::convert::Infallible, Stopped> {
     let mut maintenance = Maintenance::new(history, indexes);
     let mut prefiller = Prefiller::default();
+    // When the active segment has its next turn. It would otherwise always have work, and older segments would get none.
+    let mut due = Instant::now();
     loop {
-        let with_active = !pace.has_publishers() || indexes.had_question_within(QUESTIONS_TIME);
-        let mut pause = || pace.pause(history, indexes.awaited().is_some());
+        let is_due = Instant::now() >= due;
+        if is_due {
+            due = Instant::now()
+                + match pace.has_publishers() && pace.has_questions() {
+                    true => SHORT_ROUND_INTERVAL,
+                    false => ROUND_INTERVAL,
+                };
+        }
+        let with_active = is_due && !indexes.is_saturated();
+        let mut pause = |frames| pace.pause(frames);
         let has_worked = maintenance.step(&rules.current(), with_active, &mut pause)?;
-        let mut may_read = || pace.pause(history, false).map(|()| !pace.has_publishers());
+        let mut may_read = || pace.pause(0).map(|()| !pace.has_publishers());
         if !has_worked && !prefiller.step(history, indexes, &rules.current(), &mut may_read)? {
-            pace.wait(ROUND_INTERVAL, history)?;
+            pace.wait(due.saturating_duration_since(Instant::now()))?;
         }
     }
 }

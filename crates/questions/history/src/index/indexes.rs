@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 use std::{fmt, fs, io};
 
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
-use tidings_encoding::Index;
+use tidings_encoding::{Index, Timestamp};
 use tidings_filter::GroupField;
 use tidings_rules::CurrentRules;
 use tidings_text::error_chain::error_chain;
@@ -21,11 +21,14 @@ use tracing::warn;
 
 use super::build::{Build, BuildError, erasure_version_of};
 use super::cache::{Key, SectionCache};
+use super::draft::Draft;
 use super::file::{self, Directory, FOLDER, FileError};
 use super::part::{Layout, Part, Parts, Storage};
 use super::reader::{PartReader, warn_of_archived_index};
 use super::values::AskedFields;
 
+/// The index of the active segment is extended when that has grown by this much. Questions read the rest.
+pub(super) const ACTIVE_BYTES_MIN: u64 = 512 << 10;
 /// The indexes of the active segment get this share of the memory; the cache gets the rest.
 const ACTIVE_SHARE: u64 = 8;
 
@@ -54,6 +57,8 @@ pub struct IndexStatus {
     pub memory_bytes: u64,
     /// Size of the history that has no index yet, which every question reads.
     pub unindexed_bytes: u64,
+    /// How long the oldest of these frames have waited for the indexer. Less than 512 KiB of a segment do not count.
+    pub lag: Duration,
     /// Size of the history whose index has no dictionary, because it would be too large.
     pub without_words_bytes: u64,
     /// Index files that were found damaged since the start.
@@ -67,7 +72,7 @@ pub struct Indexes {
     pub(super) config: IndexConfig,
     cache: SectionCache,
     current: Mutex<Current>,
-    history: Arc<dyn HistoryReader>,
+    pub(super) history: Arc<dyn HistoryReader>,
     /// Weak, because the rules refer to the replica, which has these indexes for its uploads.
     rules: Weak<dyn CurrentRules>,
     /// Held while a file is checked against the erasures and then written or removed.
@@ -82,9 +87,20 @@ struct Current {
     last_question: Option<Instant>,
     /// By the first frame of a sealed segment. Absent while the indexer has work for it.
     outcomes: BTreeMap<Index, Outcome>,
+    /// By the first frame of a segment.
+    coverage: BTreeMap<Index, Coverage>,
+    saturated_until: Option<Instant>,
     has_uploader: bool,
     /// The first frame of the segment whose index the uploader has last missed, and when.
     awaited: Option<(Index, Instant)>,
+}
+
+/// How much of a segment has a current index.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Coverage {
+    pub(super) bytes: u64,
+    /// When that was last all of it but less than [`ACTIVE_BYTES_MIN`].
+    pub(super) complete_at: Timestamp,
 }
 
 /// The result of building the index that the archive stores.
@@ -129,11 +145,32 @@ impl Indexes {
         }
     }
 
-    /// The state as of the indexer's last round.
+    /// The state of the indexes. It includes the frames that have arrived since the indexer's last round.
     pub fn status(&self) -> IndexStatus {
-        let mut status = self.current.lock().status.clone();
-        status.memory_bytes += self.cache.bytes();
+        let (segments, cached_bytes) = (self.history.segments(), self.cache.bytes());
+        let (current, now) = (self.current.lock(), now().as_unix_micros());
+        let mut status = current.status.clone();
+        status.memory_bytes += cached_bytes;
+        for segment in segments {
+            let coverage = current.coverage.get(&segment.first);
+            let bytes = (segment.bytes).saturating_sub(coverage.map_or(0, |it| it.bytes));
+            status.unindexed_bytes += bytes;
+            if bytes >= ACTIVE_BYTES_MIN {
+                let since = coverage.map_or(segment.first_time, |it| it.complete_at);
+                let micros = u64::try_from(now - since.as_unix_micros()).unwrap_or_default();
+                status.lag = status.lag.max(Duration::from_micros(micros));
+            }
+        }
         status
+    }
+
+    /// Whether publishers leave so little of the machine that the indexer cannot keep up, and has made way for them.
+    pub fn is_saturated(&self) -> bool {
+        (self.current.lock().saturated_until).is_some_and(|until| Instant::now() < until)
+    }
+
+    pub(super) fn set_saturated(&self, until: Instant) {
+        self.current.lock().saturated_until = Some(until);
     }
 
     /// Removes the indexes that were built before an erasure in their segment from the disk, and empties the cache. The
@@ -276,15 +313,16 @@ impl Indexes {
         let Some(rules) = self.rules.upgrade() else {
             return SearchIndex::Failed;
         };
+        let rules = rules.current();
+        let draft = Draft::new(segment.first, &rules, Layout::Compact, self.config.percent_max);
         let build = Build {
             history: &*self.history,
-            rules: &rules.current(),
-            layout: Layout::Compact,
+            rules: &rules,
             segment,
             erasure_version,
             before_read: &mut |_| Ok(()),
         };
-        match build.file(self.config.percent_max) {
+        match build.file(draft) {
             Ok(index) => SearchIndex::Ready(index),
             Err(BuildError::Erased) => SearchIndex::Pending,
             Err(error) => {
@@ -303,10 +341,12 @@ impl Indexes {
         &self,
         parts: Parts,
         outcomes: BTreeMap<Index, Outcome>,
+        coverage: BTreeMap<Index, Coverage>,
         status: IndexStatus,
     ) {
         let mut current = self.current.lock();
         (current.parts, current.outcomes, current.status) = (parts, outcomes, status);
+        current.coverage = coverage;
     }
 }
 
@@ -331,6 +371,11 @@ impl SearchIndexSource for Indexes {
         }
         index.map_or(SearchIndex::Pending, SearchIndex::Ready)
     }
+}
+
+pub(super) fn now() -> Timestamp {
+    let since_1970 = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    Timestamp::from_unix_micros(since_1970.as_micros() as i64)
 }
 
 impl fmt::Debug for Indexes {

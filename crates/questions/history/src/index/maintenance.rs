@@ -6,29 +6,31 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
-use tidings_encoding::Index;
+use tidings_encoding::{Index, Timestamp};
 use tidings_rules::Rules;
 use tidings_text::error_chain::error_chain;
 use tidings_timeline::{HistoryError, HistoryReader, Segment};
 use tracing::warn;
 
 use super::build::{Build, BuildError, erasure_version_of};
+use super::builder::fit_sections;
+use super::draft::Draft;
 use super::file::{self, FOLDER, FileError};
-use super::indexes::{IndexStatus, Indexes, Outcome};
+use super::indexes::{ACTIVE_BYTES_MIN, Coverage, IndexStatus, Indexes, Outcome, now};
 use super::pace::Stopped;
 use super::part::{Layout, Part, Parts, Section, Storage};
 
-/// The active segment gets a further part when it has grown by this much. Questions read the rest.
-const ACTIVE_BYTES_MIN: u64 = 512 << 10;
-/// Its newest parts are joined when together they have this size, so that a question looks at few parts.
+/// The draft of the active segment is dropped when it has not grown for this long, because it takes about 10 MB.
+const DRAFT_IDLE_TIME: Duration = Duration::from_secs(2);
+/// Each new draft adds a part. The newest ones are joined when together they have this size, so that a question looks at few parts.
 const JOINED_BYTES_MIN: u64 = 6 << 20;
 /// The largest size of the active segment's parts, in percent of their lines. Small parts repeat the common words.
 const ACTIVE_PERCENT_MAX: u64 = 50;
 /// After a failure, a segment is left without an index for this long.
 const RETRY_TIME: Duration = Duration::from_secs(60);
 
-/// Called between pieces of work.
-pub(super) type Pause<'a> = &'a mut dyn FnMut() -> Result<(), Stopped>;
+/// Called between pieces of work, with the number of frames that the last one has indexed.
+pub(super) type Pause<'a> = &'a mut dyn FnMut(u64) -> Result<(), Stopped>;
 
 /// The indexer's knowledge of the files and parts.
 pub(super) struct Maintenance<'a> {
@@ -40,6 +42,7 @@ pub(super) struct Maintenance<'a> {
     damaged_files: u64,
     /// For new files.
     layout: Layout,
+    pub(super) draft_idle_time: Duration,
 }
 
 struct IndexedSegment {
@@ -47,6 +50,10 @@ struct IndexedSegment {
     /// From its first frame on, without gaps.
     parts: Vec<Arc<Part>>,
     has_file: bool,
+    /// The draft that has given the last parts in memory, and when.
+    draft: Option<(Draft, Instant)>,
+    /// When the index last had nearly all of the segment, or else when the segment began.
+    complete_at: Timestamp,
     /// The checksum of the last line of the parts in memory. It changes if the history is replaced.
     last_checksum: Option<u32>,
     /// When and why the last attempt to build its index failed.
@@ -55,7 +62,8 @@ struct IndexedSegment {
 
 impl IndexedSegment {
     fn has_compact_file(&self) -> bool {
-        (self.parts.first()).is_some_and(|part| part.header.layout == Layout::Compact)
+        let is_compact = |part: &Arc<Part>| part.header.layout == Layout::Compact;
+        self.has_file && self.parts.first().is_some_and(is_compact)
     }
 }
 
@@ -68,6 +76,7 @@ impl<'a> Maintenance<'a> {
             segments: None,
             damaged_files: 0,
             layout: Layout::Plain,
+            draft_idle_time: DRAFT_IDLE_TIME,
         }
     }
 
@@ -79,9 +88,10 @@ impl<'a> Maintenance<'a> {
         with_active: bool,
         pause: Pause<'_>,
     ) -> Result<bool, Stopped> {
-        let mut segments = self.current_segments();
+        let (began, mut segments) = (now(), self.current_segments());
         self.choose_layout(&segments);
-        self.publish(&segments, rules);
+        self.drop_drafts(&mut segments, rules);
+        self.publish(&mut segments, began, rules);
         let needs_work = |(_, it): &(&Index, &IndexedSegment)| {
             self.needs_work(it, rules) && (with_active || it.segment.is_sealed)
         };
@@ -113,7 +123,7 @@ impl<'a> Maintenance<'a> {
                     Some((Instant::now(), failure))
                 }
             };
-            self.publish(&segments, rules);
+            self.publish(&mut segments, began, rules);
         }
         self.segments = Some(segments);
         Ok(has_work)
@@ -128,6 +138,20 @@ impl<'a> Maintenance<'a> {
             && (self.indexes.has_uploader() || segments.values().any(is_compact))
         {
             self.layout = Layout::Compact;
+        }
+    }
+
+    /// Drops the drafts that cannot be continued, or that do not repay their memory.
+    fn drop_drafts(&self, segments: &mut BTreeMap<Index, IndexedSegment>, rules: &Rules) {
+        for (age, indexed) in segments.values_mut().rev().enumerate() {
+            let Some((draft, extended)) = &indexed.draft else {
+                continue;
+            };
+            let is_idle = extended.elapsed() >= self.draft_idle_time
+                && (age > 1 || !self.needs_work(indexed, rules));
+            if is_idle || !draft.agrees_with(rules, self.layout) {
+                indexed.draft = None;
+            }
         }
     }
 
@@ -149,7 +173,7 @@ impl<'a> Maintenance<'a> {
             };
             if indexed.parts.iter().any(|part| part.is_damaged()) {
                 self.damaged_files += 1;
-                (indexed.parts, indexed.has_file) = (Vec::new(), false);
+                (indexed.parts, indexed.has_file, indexed.draft) = (Vec::new(), false, None);
             }
             current.insert(segment.first, indexed);
         }
@@ -191,6 +215,8 @@ impl<'a> Maintenance<'a> {
             segment,
             has_file: !parts.is_empty(),
             parts,
+            draft: None,
+            complete_at: segment.first_time,
             last_checksum: None,
             failure: None,
         }
@@ -248,15 +274,18 @@ impl<'a> Maintenance<'a> {
     ) -> Result<(), BuildError> {
         let segment = indexed.segment;
         let erasure_version = erasure_version_of(self.history, &segment);
+        let draft = match indexed.draft.take() {
+            Some((draft, _)) if draft.first() == segment.first && erasure_version == 0 => draft,
+            _ => self.new_draft(segment.first, rules),
+        };
         let build = Build {
             history: self.history,
             rules,
-            layout: self.layout,
             segment,
             erasure_version,
-            before_read: &mut |next| self.before_read(next, &mut *pause),
+            before_read: &mut self.before_read(draft.end(), pause),
         };
-        let index = build.file(self.indexes.config.percent_max)?;
+        let index = build.file(draft)?;
         let _files = self.indexes.lock_files();
         if erasure_version_of(self.history, &segment) != erasure_version {
             return Err(BuildError::Erased);
@@ -275,78 +304,109 @@ impl<'a> Maintenance<'a> {
         pause: Pause<'_>,
     ) -> Result<(), BuildError> {
         let (segment, mut parts) = (indexed.segment, indexed.parts.clone());
-        let current = parts.iter().take_while(|it| !self.is_outdated(it, rules));
-        parts.truncate(current.count());
-        let small = parts
-            .iter()
-            .rev()
-            .take_while(|it| it.header.bytes < JOINED_BYTES_MIN);
-        if small.clone().map(|it| it.header.bytes).sum::<u64>() >= JOINED_BYTES_MIN {
-            parts.truncate(parts.len() - small.count());
-        }
-        let first = parts
-            .last()
-            .map_or(segment.first, |it| it.header.frames.end);
+        let mut draft = match indexed.draft.take() {
+            Some((draft, _)) => {
+                parts.pop_if(|it| it.header.frames.start == draft.open.header().frames.start);
+                draft
+            }
+            None => {
+                parts.truncate(self.kept_parts(&parts, rules));
+                let last = parts.last();
+                self.new_draft(last.map_or(segment.first, |it| it.header.frames.end), rules)
+            }
+        };
         let mut build = Build {
             history: self.history,
             rules,
-            layout: Layout::Plain,
             segment,
             // Only sealed segments are erased.
             erasure_version: 0,
-            before_read: &mut |next| self.before_read(next, &mut *pause),
+            before_read: &mut self.before_read(draft.end(), pause),
         };
-        let builder = build.part(first..segment.end)?;
-        let share = builder.header().bytes * ACTIVE_PERCENT_MAX / 100;
-        let (header, sections) = builder.finish(share);
+        build.fill(&mut draft.open)?;
+        let header = draft.open.header().clone();
+        let share = header.bytes * ACTIVE_PERCENT_MAX / 100;
+        let sections = fit_sections(draft.open.sections(false), share);
         let part = Part::new(header, Storage::Memory(sections));
+        if draft.open.is_full() {
+            draft.close_part(rules);
+        }
         indexed.last_checksum = self.last_checksum(&part);
         parts.push(part);
-        indexed.parts = parts;
+        (indexed.parts, indexed.draft) = (parts, Some((draft, Instant::now())));
         Ok(())
     }
 
-    /// Pauses between reads, and ends a build whose frames have left the disk.
-    fn before_read(&self, next: Index, pause: Pause<'_>) -> Result<(), BuildError> {
-        pause().map_err(|Stopped| BuildError::Stopped)?;
-        match self.history.oldest_local() {
-            oldest if next < oldest => Err(HistoryError::Gap { oldest }.into()),
-            _ => Ok(()),
+    /// How many parts of the active segment a new draft leaves alone.
+    fn kept_parts(&self, parts: &[Arc<Part>], rules: &Rules) -> usize {
+        let current = parts.iter().take_while(|it| !self.is_outdated(it, rules));
+        let current = &parts[..current.count()];
+        let sizes = current.iter().rev().map(|it| it.header.bytes);
+        let small = sizes.take_while(|bytes| *bytes < JOINED_BYTES_MIN);
+        match small.clone().sum::<u64>() >= JOINED_BYTES_MIN {
+            true => current.len() - small.count(),
+            false => current.len(),
         }
     }
 
-    fn publish(&self, segments: &BTreeMap<Index, IndexedSegment>, rules: &Rules) {
+    fn new_draft(&self, first: Index, rules: &Rules) -> Draft {
+        Draft::new(first, rules, self.layout, self.indexes.config.percent_max)
+    }
+
+    /// For a build that begins with the frame `first`: pauses between its reads, and ends it if its frames have left the disk.
+    fn before_read(
+        &self,
+        first: Index,
+        pause: Pause<'_>,
+    ) -> impl FnMut(Index) -> Result<(), BuildError> {
+        let mut previous = first;
+        move |next| {
+            let frames = next.get() - std::mem::replace(&mut previous, next).get();
+            pause(frames).map_err(|Stopped| BuildError::Stopped)?;
+            match self.history.oldest_local() {
+                oldest if next < oldest => Err(HistoryError::Gap { oldest }.into()),
+                _ => Ok(()),
+            }
+        }
+    }
+
+    /// Hands the parts to questions. The segments are those of the time `seen`.
+    fn publish(&self, segments: &mut BTreeMap<Index, IndexedSegment>, seen: Timestamp, rules: &Rules) {
         let mut status = IndexStatus {
             damaged_files: self.damaged_files,
             ..IndexStatus::default()
         };
-        let mut outcomes = BTreeMap::new();
-        for indexed in segments.values() {
+        let (mut outcomes, mut coverage) = (BTreeMap::new(), BTreeMap::new());
+        for indexed in segments.values_mut() {
             if indexed.has_compact_file() {
                 outcomes.insert(indexed.segment.first, Outcome::Built);
             } else if indexed.segment.is_sealed && indexed.failure.is_some() {
                 outcomes.insert(indexed.segment.first, Outcome::Failed);
             }
-            status.unindexed_bytes += indexed.segment.bytes;
+            let mut bytes = 0;
             for part in &indexed.parts {
                 match indexed.has_file {
                     true => status.file_bytes += part.index_bytes(),
                     false => status.memory_bytes += part.index_bytes(),
                 }
                 if !self.is_outdated(part, rules) {
-                    status.unindexed_bytes =
-                        status.unindexed_bytes.saturating_sub(part.header.bytes);
+                    bytes += part.header.bytes;
                 }
                 if !part.has(Section::Words) {
                     status.without_words_bytes += part.header.bytes;
                 }
             }
+            if indexed.segment.bytes < bytes + ACTIVE_BYTES_MIN {
+                indexed.complete_at = seen;
+            }
+            let complete_at = indexed.complete_at;
+            coverage.insert(indexed.segment.first, Coverage { bytes, complete_at });
             if let Some((_, failure)) = &indexed.failure {
                 status.failure = Some(failure.clone());
             }
         }
         let parts = segments.values().flat_map(|it| it.parts.iter().cloned());
         self.indexes
-            .publish(Parts(parts.collect()), outcomes, status);
+            .publish(Parts(parts.collect()), outcomes, coverage, status);
     }
 }

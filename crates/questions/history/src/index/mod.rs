@@ -32,6 +32,7 @@ mod cache;
 mod code_grams;
 mod column;
 mod dictionary;
+mod draft;
 mod file;
 mod ids;
 mod indexer;
@@ -48,6 +49,7 @@ mod select;
 mod shapes;
 #[cfg(test)]
 mod tests;
+mod token_collector;
 mod tokens;
 mod values;
 mod verify;

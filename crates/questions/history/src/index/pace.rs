@@ -1,25 +1,46 @@
 //! Keeps the indexer, and other work in the background, out of the way of publishers.
+//!
+//! The indexer keeps up with publishers as long as the machine has room for both. If it has not, the server is
+//! *saturated*: the indexer would fall behind anyway, so it leaves nearly all of the time to publishers.
 
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use rustix::time::{ClockId, clock_gettime};
 use tidings_encoding::Index;
-use tidings_timeline::HistoryReader;
+
+use super::indexes::Indexes;
+use crate::background::CORES;
 
 /// How often the load is measured.
 const SAMPLE_TIME: Duration = Duration::from_millis(100);
+/// The rate of frames is a moving average over about this many seconds. After a slow sync, publishers catch up at several
+/// times their rate, which must not count as saturation.
+const RATE_SECONDS: f64 = 0.5;
 /// From this many new frames a second on, publishers count as active.
 const ACTIVE_FRAMES_PER_SECOND: f64 = 200.0;
 /// With active publishers, the server counts as busy if its other threads use this much of a core.
 const BUSY_CORES: f64 = 0.3;
-/// The server counts as busy for this long after the last such measurement. A slow sync can stall all publishers for a
-/// moment, and working without pauses during each stall would multiply the indexer's share.
+/// The server counts as busy or saturated for this long after the last such measurement. A slow sync can stall all
+/// publishers for a moment, and working without pauses during each stall would multiply the indexer's share.
 const BUSY_TIME_MIN: Duration = Duration::from_secs(1);
-/// While the server is busy, the indexer pauses this many times as long as it works.
+/// The share of all cores that the server can count on. Other programs, such as publishers, need the rest.
+const USABLE_SHARE: f64 = 0.7;
+/// However busy the server is, the indexer keeps up if that takes at most this much of a core.
+const INDEXER_CORES: f64 = 0.6;
+/// The same while there are questions, each of which would otherwise read all new frames.
+const INDEXER_CORES_WITH_QUESTIONS: f64 = 0.9;
+/// After a question, further ones are expected for this long.
+const QUESTIONS_TIME: Duration = Duration::from_secs(60);
+/// The indexer's time for a frame is the mean of about this many.
+const MEASURED_FRAMES: u64 = 100_000;
+/// While the server is saturated, background work pauses this many times as long as it works.
 const PAUSE_FACTOR: u32 = 60;
 /// The same while an upload waits for an index. The archive must keep up with the publishers, or the disk fills.
 const PAUSE_FACTOR_FOR_UPLOAD: u32 = 1;
+/// The same for other work than the indexer's while the server is only busy.
+const PAUSE_FACTOR_WHILE_BUSY: u32 = 2;
 
 /// The agent stops, and so must the work.
 #[derive(Debug)]
@@ -30,11 +51,15 @@ pub struct Stopped;
 pub struct Pace {
     /// Disconnects when the thread must stop.
     stop: Receiver<()>,
+    indexes: Arc<Indexes>,
     sample: Sample,
     has_publishers: bool,
+    mean_frame_rate: f64,
     busy_until: Instant,
     /// The thread's CPU time up to which it has paused.
     paid: Duration,
+    /// Frames that the thread has indexed lately, and their CPU time.
+    indexed: (u64, Duration),
 }
 
 #[derive(Debug)]
@@ -45,15 +70,26 @@ struct Sample {
     others: Duration,
 }
 
+/// How many cores the parts of a server need.
+#[derive(Clone, Copy, Debug)]
+struct Demand {
+    /// To keep up with the publishers.
+    indexer: f64,
+    others: f64,
+}
+
 impl Pace {
     /// Begins to measure. Pauses end when `stop` disconnects.
-    pub fn new(stop: Receiver<()>, history: &dyn HistoryReader) -> Pace {
+    pub fn new(stop: Receiver<()>, indexes: Arc<Indexes>) -> Pace {
         Pace {
             stop,
-            sample: Sample::take(history),
+            sample: Sample::take(&indexes),
+            indexes,
             has_publishers: false,
+            mean_frame_rate: 0.0,
             busy_until: Instant::now(),
             paid: cpu_time(ClockId::ThreadCPUTime),
+            indexed: (0, Duration::ZERO),
         }
     }
 
@@ -61,87 +97,144 @@ impl Pace {
         self.has_publishers
     }
 
-    /// Called after each piece of work. Pauses if the server is busy.
-    pub(super) fn pause(
-        &mut self,
-        history: &dyn HistoryReader,
-        is_awaited: bool,
-    ) -> Result<(), Stopped> {
-        let factor = match is_awaited {
-            true => PAUSE_FACTOR_FOR_UPLOAD,
-            false => PAUSE_FACTOR,
-        };
-        self.pause_by(factor, Duration::MAX, history)
+    pub(super) fn has_questions(&self) -> bool {
+        self.indexes.had_question_within(QUESTIONS_TIME)
     }
 
-    /// Called after each piece of work that has a deadline. While the server is busy, pauses as the indexer does, but at
-    /// most for `pause_max`.
+    /// Called by the indexer after each piece of work, with the frames that it has indexed. Pauses if the server is
+    /// saturated.
+    pub(super) fn pause(&mut self, frames: u64) -> Result<(), Stopped> {
+        let used = self.take_used();
+        if frames > 0 {
+            let (count, time) = (self.indexed.0 + frames, self.indexed.1 + used);
+            let divisor = if count > MEASURED_FRAMES { 2 } else { 1 };
+            self.indexed = (count / u64::from(divisor), time / divisor);
+        }
+        let factor = match self.indexes.awaited() {
+            Some(_) => PAUSE_FACTOR_FOR_UPLOAD,
+            None => PAUSE_FACTOR,
+        };
+        self.wait_while(used * factor, |pace, _| pace.indexes.is_saturated())
+    }
+
+    /// Called after each piece of other work, which has a deadline. Pauses if the server is busy, and as long as the
+    /// indexer if it is saturated, but at most for `pause_max`.
     ///
     /// # Errors
     /// The thread must stop.
-    pub fn pause_at_most(
-        &mut self,
-        pause_max: Duration,
-        history: &dyn HistoryReader,
-    ) -> Result<(), Stopped> {
-        self.pause_by(PAUSE_FACTOR, pause_max, history)
+    pub fn pause_at_most(&mut self, pause_max: Duration) -> Result<(), Stopped> {
+        let used = self.take_used();
+        self.wait_while((used * PAUSE_FACTOR).min(pause_max), |pace, waited| {
+            let is_busy = Instant::now() < pace.busy_until;
+            pace.indexes.is_saturated() || (is_busy && waited < used * PAUSE_FACTOR_WHILE_BUSY)
+        })
     }
 
-    fn pause_by(
+    /// The thread's CPU time since the last call.
+    fn take_used(&mut self) -> Duration {
+        let total = cpu_time(ClockId::ThreadCPUTime);
+        total.saturating_sub(std::mem::replace(&mut self.paid, total))
+    }
+
+    /// Waits at most for `time_max`. `must_wait` gets the time so far.
+    fn wait_while(
         &mut self,
-        factor: u32,
-        pause_max: Duration,
-        history: &dyn HistoryReader,
+        time_max: Duration,
+        must_wait: impl Fn(&Pace, Duration) -> bool,
     ) -> Result<(), Stopped> {
-        let used = cpu_time(ClockId::ThreadCPUTime);
-        let mut owed = (used.saturating_sub(self.paid) * factor).min(pause_max);
-        self.paid = used;
-        self.wait(Duration::ZERO, history)?;
-        while Instant::now() < self.busy_until && !owed.is_zero() {
-            self.wait(owed.min(SAMPLE_TIME), history)?;
-            owed = owed.saturating_sub(SAMPLE_TIME);
+        self.wait(Duration::ZERO)?;
+        let mut waited = Duration::ZERO;
+        while waited < time_max && must_wait(self, waited) {
+            self.wait((time_max - waited).min(SAMPLE_TIME))?;
+            waited += SAMPLE_TIME;
         }
         Ok(())
     }
 
-    pub(super) fn wait(
-        &mut self,
-        time: Duration,
-        history: &dyn HistoryReader,
-    ) -> Result<(), Stopped> {
+    pub(super) fn wait(&mut self, time: Duration) -> Result<(), Stopped> {
         if self.stop.recv_timeout(time) != Err(RecvTimeoutError::Timeout) {
             return Err(Stopped);
         }
         if self.sample.time.elapsed() >= SAMPLE_TIME {
-            let before = std::mem::replace(&mut self.sample, Sample::take(history));
-            let seconds = (self.sample.time - before.time).as_secs_f64();
-            let frames = self.sample.newest.get().saturating_sub(before.newest.get());
-            let cores = self
-                .sample
-                .others
-                .saturating_sub(before.others)
-                .as_secs_f64()
-                / seconds;
-            self.has_publishers = frames as f64 / seconds >= ACTIVE_FRAMES_PER_SECOND;
-            if self.has_publishers && cores >= BUSY_CORES {
-                self.busy_until = self.sample.time + BUSY_TIME_MIN;
-            }
+            self.measure();
         }
         Ok(())
+    }
+
+    fn measure(&mut self) {
+        let before = std::mem::replace(&mut self.sample, Sample::take(&self.indexes));
+        let seconds = (self.sample.time - before.time).as_secs_f64();
+        let frames = self.sample.newest.get().saturating_sub(before.newest.get());
+        let (frame_rate, (count, time)) = (frames as f64 / seconds, self.indexed);
+        let others = self.sample.others.saturating_sub(before.others);
+        self.mean_frame_rate = next_mean(self.mean_frame_rate, frame_rate, seconds);
+        let demand = Demand {
+            indexer: self.mean_frame_rate * time.as_secs_f64() / count.max(1) as f64,
+            others: others.as_secs_f64() / seconds,
+        };
+        self.has_publishers = frame_rate >= ACTIVE_FRAMES_PER_SECOND;
+        if self.has_publishers && demand.others >= BUSY_CORES {
+            self.busy_until = self.sample.time + BUSY_TIME_MIN;
+            if demand.saturates(*CORES, self.has_questions()) {
+                self.indexes.set_saturated(self.busy_until);
+            }
+        }
+    }
+}
+
+impl Demand {
+    fn saturates(self, cores: usize, has_questions: bool) -> bool {
+        let granted = match has_questions {
+            true => INDEXER_CORES_WITH_QUESTIONS,
+            false => INDEXER_CORES,
+        };
+        self.indexer > granted.max(USABLE_SHARE * cores as f64 - self.others)
     }
 }
 
 impl Sample {
-    fn take(history: &dyn HistoryReader) -> Sample {
+    fn take(indexes: &Indexes) -> Sample {
         let own = cpu_time(ClockId::ThreadCPUTime);
         Sample {
             time: Instant::now(),
-            newest: history.newest(),
+            newest: indexes.history.newest(),
             others: cpu_time(ClockId::ProcessCPUTime).saturating_sub(own),
         }
     }
 }
 
+/// The moving average after a sample of so many seconds.
+fn next_mean(mean: f64, sample: f64, seconds: f64) -> f64 {
+    sample + (mean - sample) * (-seconds / RATE_SECONDS).exp()
+}
+
 fn cpu_time(clock: ClockId) -> Duration {
     clock_gettime(clock).try_into().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn catching_up_after_a_stall_hardly_raises_the_mean_rate() {
+        let after_stall = next_mean(20_000.0, 0.0, 0.3);
+        assert!(next_mean(after_stall, 80_000.0, 0.1) < 24_000.0);
+        assert!(next_mean(0.0, 100_000.0, 0.4) > 50_000.0);
+    }
+
+    #[test]
+    fn server_is_saturated_only_without_room_for_the_indexer() {
+        for (indexer, others, cores, has_questions, expected) in [
+            (0.25, 1.7, 2, false, false),
+            (0.7, 0.6, 2, false, false),
+            (0.7, 1.3, 2, false, true),
+            (0.7, 1.3, 2, true, false),
+            (1.0, 1.3, 2, true, true),
+            (1.5, 3.0, 8, false, false),
+        ] {
+            let demand = Demand { indexer, others };
+            assert_eq!(demand.saturates(cores, has_questions), expected, "{demand:?}");
+        }
+    }
 }

@@ -28,25 +28,33 @@ impl PostingsWriter {
 
     /// Adds a list of at least one number.
     pub(super) fn push(&mut self, numbers: impl Iterator<Item = u32>) {
+        let mut numbers = numbers.peekable();
+        self.push_runs(std::iter::from_fn(|| {
+            let start = numbers.next()?;
+            let mut end = start + 1;
+            while numbers.next_if_eq(&end).is_some() {
+                end += 1;
+            }
+            Some(start..end)
+        }));
+    }
+
+    /// Adds a list of at least one run.
+    pub(super) fn push_runs(&mut self, runs: impl Iterator<Item = Range<u32>>) {
         if self.lists.is_multiple_of(STRIDE) {
             self.offsets.push(self.bytes.len() as u32);
         }
         self.lists += 1;
-        let mut numbers = numbers.peekable();
-        let mut end = 0;
-        while let Some(start) = numbers.next() {
-            let distance = start - end;
-            end = start + 1;
-            while numbers.next_if_eq(&end).is_some() {
-                end += 1;
-            }
+        let mut runs = runs.peekable();
+        let mut previous_end = 0;
+        while let Some(Range { start, end }) = runs.next() {
             let is_long = end - start > 1;
-            let flags =
-                u32::from(numbers.peek().is_none()) * IS_LAST + u32::from(is_long) * IS_LONG;
-            push_varint(&mut self.bytes, distance << 2 | flags);
+            let flags = u32::from(runs.peek().is_none()) * IS_LAST + u32::from(is_long) * IS_LONG;
+            push_varint(&mut self.bytes, (start - previous_end) << 2 | flags);
             if is_long {
                 push_varint(&mut self.bytes, end - start);
             }
+            previous_end = end;
         }
     }
 

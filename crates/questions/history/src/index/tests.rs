@@ -2,6 +2,7 @@
 
 mod archived;
 mod erased;
+mod growing;
 mod examples;
 mod memory_history;
 mod values;
@@ -95,7 +96,7 @@ impl Indexed {
     fn build(&self, maintenance: &mut Maintenance<'_>, rules: &Rules) -> usize {
         let step = || {
             maintenance
-                .step(rules, true, &mut || Ok(()))
+                .step(rules, true, &mut |_| Ok(()))
                 .unwrap()
                 .then_some(())
         };
@@ -544,31 +545,6 @@ fn indexes_of_removed_and_replaced_segments_are_deleted() {
     assert_eq!(indexed.build(&mut maintenance, built_in()), 1);
     assert_eq!(indexed.files().len(), 1);
     assert_eq!(indexed.find(&search("wombat")).0.len(), 1_500);
-}
-
-#[test]
-fn active_segment_is_indexed_in_memory_until_it_is_sealed() {
-    let indexed = Indexed::new(MemoryHistory::default(), 5);
-    let mut maintenance = indexed.maintenance();
-    let padding = " ".repeat(20_000);
-    for number in 1..=400 {
-        let payload = format!(r#"{{"text":"word{number}{padding}"}}"#);
-        indexed.history.push(&[event_json("T", "a", "k", &payload)]);
-        indexed.build(&mut maintenance, built_in());
-    }
-    let status = indexed.indexes.status();
-    assert!(
-        status.unindexed_bytes < 512 << 10 && status.file_bytes == 0,
-        "{status:?}"
-    );
-    assert!(indexed.indexes.parts_for_question().0.len() < 8);
-    let (found, read) = indexed.find(&search("word:word77"));
-    assert!(found == [77] && read < 64, "{found:?} {read}");
-
-    indexed.history.seal();
-    assert_eq!(indexed.build(&mut maintenance, built_in()), 1);
-    assert_eq!(indexed.indexes.status().unindexed_bytes, 0);
-    assert_eq!(indexed.find(&search("word:word77")), (vec![77], 32));
 }
 
 #[test]

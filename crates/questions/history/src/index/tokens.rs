@@ -3,23 +3,17 @@
 //! A token is a longest run of letters, digits, `-`, `_` and `.`, in lower case. So a name such as `billing-api-7`, a
 //! UUID or an IP address is one token, and every part of it is found in the dictionary.
 
+use std::borrow::Cow;
+use std::ops::Range;
+
+use tidings_encoding::bits_of;
 use tidings_filter::{Needle, fold_case};
 
 /// A number with this many digits is not indexed. Times and counters would make up most of the dictionary.
 const LONG_NUMBER_DIGITS: usize = 6;
 
-/// For each byte of a token, the same in lower case. 0 for other bytes.
-const TOKEN_BYTES: [u8; 256] = {
-    let mut table = [0; 256];
-    let mut byte = 0_u8;
-    while byte < u8::MAX {
-        byte += 1;
-        if byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.' | 0x80..) {
-            table[byte as usize] = byte.to_ascii_lowercase();
-        }
-    }
-    table
-};
+/// Texts are split in blocks of this size, with one bit for each byte.
+const BLOCK_BYTES: usize = 64;
 
 /// A part of a needle that lies within one token.
 #[derive(Debug, PartialEq, Eq)]
@@ -31,21 +25,53 @@ pub(super) struct Piece<'a> {
     pub(super) ends_word: bool,
 }
 
-/// Calls `each` for the tokens of a text, which can still have ASCII letters in upper case.
-pub(super) fn for_each_token(text: &str, mut each: impl FnMut(&[u8])) {
-    let folded: String;
-    let text = match text.is_ascii() {
-        true => text,
-        false => {
-            folded = fold_case(text).collect();
-            &folded
+/// Calls `each` with the place of each token of a text.
+#[inline(always)]
+pub(super) fn for_each_token(text: &str, mut each: impl FnMut(Range<usize>)) {
+    let (blocks, rest) = text.as_bytes().as_chunks();
+    // Its zeros end the last token.
+    let mut last = [0; BLOCK_BYTES];
+    last[..rest.len()].copy_from_slice(rest);
+    // The start of a token that continues in the next block.
+    let mut open = None;
+    for (number, block) in blocks.iter().chain([&last]).enumerate() {
+        let place_of = |bits: u64| number * BLOCK_BYTES + bits.trailing_zeros() as usize;
+        let bits = token_bits(block);
+        let mut borders = bits ^ (bits << 1 | u64::from(open.is_some()));
+        while borders != 0 {
+            let start = open.take().unwrap_or_else(|| {
+                let start = place_of(borders);
+                borders &= borders - 1;
+                start
+            });
+            if borders == 0 {
+                open = Some(start);
+                break;
+            }
+            each(start..place_of(borders));
+            borders &= borders - 1;
         }
-    };
-    let tokens = text.as_bytes().split(|byte| !is_of_token(*byte));
-    for token in tokens.filter(|token| !token.is_empty()) {
-        if !is_long_number(token) {
-            each(token);
-        }
+    }
+}
+
+/// One bit for each byte of a token. Written so that the compiler uses vector instructions.
+#[inline(always)]
+fn token_bits(block: &[u8; BLOCK_BYTES]) -> u64 {
+    let mut flags = [0; BLOCK_BYTES];
+    // In tests, which are not optimised, an iterator would take several times as long.
+    let mut at = 0;
+    while at < BLOCK_BYTES {
+        flags[at] = is_of_token(block[at]) as u8;
+        at += 1;
+    }
+    bits_of(&flags)
+}
+
+/// A token as the dictionary has it, except that ASCII letters can still be in upper case. `None` if it is left out.
+pub(super) fn indexed_form(token: &str) -> Option<Cow<'_, str>> {
+    match token.is_ascii() {
+        true => (!is_long_number(token.as_bytes())).then_some(token.into()),
+        false => Some(fold_case(token).collect()),
     }
 }
 
@@ -76,15 +102,18 @@ pub(super) fn pieces(needle: &Needle) -> Vec<Piece<'_>> {
     pieces
 }
 
-/// Whether a token in lower case belongs to the dictionary of codes: hexadecimal IDs, addresses and short numbers. A
+/// Whether a token belongs to the dictionary of codes: hexadecimal IDs, addresses and short numbers. A
 /// search for an ordinary word skips them.
 pub(super) fn is_code(token: &[u8]) -> bool {
-    let is_of_code = |byte: &u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f' | b'-' | b'.');
+    let is_of_code = |byte: &u8| byte.is_ascii_hexdigit() | matches!(byte, b'-' | b'.');
     token.iter().all(is_of_code)
 }
 
+#[inline(always)]
 fn is_of_token(byte: u8) -> bool {
-    TOKEN_BYTES[usize::from(byte)] != 0
+    let is_letter = (byte | 0x20).wrapping_sub(b'a') < 26;
+    let is_digit = byte.wrapping_sub(b'0') < 10;
+    is_letter | is_digit | (byte == b'-') | (byte == b'.') | (byte == b'_') | (byte >= 0x80)
 }
 
 fn is_long_number(token: &[u8]) -> bool {
@@ -100,4 +129,27 @@ fn may_be_in_number(text: &[u8]) -> bool {
     let rest = without_digits(text.strip_prefix(b"-").unwrap_or(text));
     let rest = without_digits(rest.strip_prefix(b".").unwrap_or(rest));
     matches!(rest, [] | [b'z' | b'Z'])
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn tokens_equal_those_of_a_plain_split(
+            text in r#"([a-zA-Z_.\-İKΣς]{0,70}|[0-9.]{0,9}Z?|[ -~]{0,9}| · ){0,12}"#,
+        ) {
+            let mut tokens = Vec::new();
+            for_each_token(&text, |it| tokens.extend(indexed_form(&text[it])));
+            let tokens: Vec<_> = tokens.iter().map(|it| it.to_ascii_lowercase()).collect();
+            let folded: String = fold_case(&text).collect();
+            let ends_token = |it: char| it.is_ascii() && !it.is_alphanumeric() && !"-_.".contains(it);
+            let plain = folded.split(ends_token);
+            let plain = plain.filter(|it| !it.is_empty() && !is_long_number(it.as_bytes()));
+            prop_assert_eq!(tokens, plain.collect::<Vec<_>>());
+        }
+    }
 }

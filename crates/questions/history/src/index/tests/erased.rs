@@ -55,7 +55,7 @@ fn indexer_that_an_erasure_overtakes_writes_no_outdated_index() {
     let indexed = Indexed::with_rare_word();
     fs::remove_file(&indexed.files()[1]).unwrap();
     let (mut maintenance, mut reads) = (indexed.maintenance(), 0);
-    let mut erase_after_the_word_was_read = || {
+    let mut erase_after_the_word_was_read = |_| {
         reads += 1;
         if reads == 300 {
             indexed.history.erase(700, "quokka", "wombat");

@@ -79,10 +79,11 @@ impl ValuesWriter {
         }
     }
 
-    pub(in crate::index) fn sections(&self) -> impl Iterator<Item = (Section, Vec<u8>)> {
+    /// Only a file repays the time of compressing them.
+    pub(in crate::index) fn sections(&self, is_for_file: bool) -> impl Iterator<Item = (Section, Vec<u8>)> {
         (0..VALUE_SECTIONS).map(move |field| {
             let writers = self.topics.iter().map(|it| it[usize::from(field)].as_ref());
-            let topics: Topics<Vec<u8>> = writers.map(|it| it.map(TopicWriter::pieces)).collect();
+            let topics: Topics<Vec<u8>> = writers.map(|it| it.map(|it| it.pieces(is_for_file))).collect();
             let bytes = postcard::to_stdvec(&topics).expect("lists of bytes can always be encoded");
             (Section::Values(field), bytes)
         })
@@ -104,14 +105,14 @@ impl TopicWriter {
         distance > 0 || *text_bytes <= WRITER_BYTES_MAX
     }
 
-    fn pieces(&self) -> [Piece<Vec<u8>>; 2] {
+    fn pieces(&self, is_for_file: bool) -> [Piece<Vec<u8>>; 2] {
         let mut texts = Vec::new();
         for text in self.texts.iter() {
             texts.extend_from_slice(text);
             texts.push(END);
         }
         [texts, self.distances.clone()].map(|bytes| {
-            let is_compressed = bytes.len() >= COMPRESSED_BYTES_MIN;
+            let is_compressed = is_for_file && bytes.len() >= COMPRESSED_BYTES_MIN;
             Piece {
                 is_compressed,
                 bytes: layout_of(is_compressed).encode(bytes).into(),
