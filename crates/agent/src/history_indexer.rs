@@ -65,6 +65,7 @@ impl StatusSource for IndexReport {
             bytes: indexes.file_bytes,
             memory_bytes: indexes.memory_bytes,
             unindexed_bytes: indexes.unindexed_bytes,
+            lag_seconds: indexes.lag.as_secs(),
             without_words_bytes: indexes.without_words_bytes,
             damaged_files: indexes.damaged_files,
             failure: indexes.failure,
@@ -88,6 +89,11 @@ impl StatusSource for IndexReport {
                 "tidings_history_unindexed_bytes",
                 "Size of the history that has no index yet, which questions have to read.",
                 status.unindexed_bytes,
+            ),
+            Metric::new(
+                "tidings_history_index_lag_seconds",
+                "How long the oldest events without an index have waited for one.",
+                status.lag.as_secs(),
             ),
             Metric::new(
                 "tidings_history_index_failing",

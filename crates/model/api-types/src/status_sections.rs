@@ -211,6 +211,8 @@ pub struct HistoryIndexSection {
     pub memory_bytes: u64,
     /// Size of the history that has no index yet.
     pub unindexed_bytes: u64,
+    /// How long the oldest of these events have waited for the index. 0 while it keeps up.
+    pub lag_seconds: u64,
     /// Size of the history whose index has no dictionary, because it would be too large.
     pub without_words_bytes: u64,
     /// Index files that were damaged, and are built again.

@@ -177,7 +177,11 @@ impl Rule {
     }
 
     /// The title and the details.
-    pub(crate) fn sentence<'a>(&'a self, event: &Facts<'a>, fields: &FieldCache<'a>) -> Option<(String, Vec<String>)> {
+    pub(crate) fn sentence<'a>(
+        &'a self,
+        event: &Facts<'a>,
+        fields: &FieldCache<'a>,
+    ) -> Option<(String, Vec<String>)> {
         let object = self.object_for(&self.title, event)?;
         let evaluator = self.evaluator(event);
         let scope = Scope::new(event, object, Some(fields)).with_evaluator(evaluator.as_ref());
@@ -195,8 +199,14 @@ impl Rule {
         Some((title, details))
     }
 
-    pub(crate) fn severity<'a>(&'a self, event: &Facts<'a>, fields: &FieldCache<'a>) -> Option<Severity> {
-        let severity = self.first(&self.severity, event, fields, |word| Severity::from_word(&word))?;
+    pub(crate) fn severity<'a>(
+        &'a self,
+        event: &Facts<'a>,
+        fields: &FieldCache<'a>,
+    ) -> Option<Severity> {
+        let severity = self.first(&self.severity, event, fields, |word| {
+            Severity::from_word(&word)
+        })?;
         // Schedulers remove failed objects long after their failure.
         let is_removal = self.deleted_titles.is_some()
             && severity > Severity::Info
@@ -214,15 +224,27 @@ impl Rule {
         Severity::from_word(word).filter(|_| self.object.is_none())
     }
 
-    pub(crate) fn subject<'a>(&'a self, event: &Facts<'a>, fields: &FieldCache<'a>) -> Option<Cow<'a, str>> {
+    pub(crate) fn subject<'a>(
+        &'a self,
+        event: &Facts<'a>,
+        fields: &FieldCache<'a>,
+    ) -> Option<Cow<'a, str>> {
         self.first(&self.subject, event, fields, Some)
     }
 
-    pub(crate) fn node<'a>(&'a self, event: &Facts<'a>, fields: &FieldCache<'a>) -> Option<Cow<'a, str>> {
+    pub(crate) fn node<'a>(
+        &'a self,
+        event: &Facts<'a>,
+        fields: &FieldCache<'a>,
+    ) -> Option<Cow<'a, str>> {
         self.first(&self.node, event, fields, Some)
     }
 
-    pub(crate) fn is_change<'a>(&'a self, event: &Facts<'a>, fields: &FieldCache<'a>) -> Option<bool> {
+    pub(crate) fn is_change<'a>(
+        &'a self,
+        event: &Facts<'a>,
+        fields: &FieldCache<'a>,
+    ) -> Option<bool> {
         self.first(&self.change, event, fields, |word| answer_of(&word))
     }
 
@@ -234,22 +256,31 @@ impl Rule {
         self.object.is_some()
     }
 
-    pub(crate) fn status<'a>(&'a self, event: &Facts<'a>, fields: &FieldCache<'a>) -> Option<ObjectStatus<'a>> {
+    pub(crate) fn status<'a>(
+        &'a self,
+        event: &Facts<'a>,
+        fields: &FieldCache<'a>,
+    ) -> Option<ObjectStatus<'a>> {
         let state = self.first(&self.state, event, fields, Some)?;
         let phase = self.first(&self.phase, event, fields, |word| Phase::from_word(&word));
         Some(ObjectStatus {
             state,
             phase: phase.unwrap_or_default(),
-            instance: self.first(&self.instance, event, fields, Some).unwrap_or_default(),
+            instance: self
+                .first(&self.instance, event, fields, Some)
+                .unwrap_or_default(),
         })
     }
 
-    pub(crate) fn relations<'a>(&'a self, event: &Facts<'a>, fields: &FieldCache<'a>) -> Vec<Relation<'a>> {
+    pub(crate) fn relations<'a>(
+        &'a self,
+        event: &Facts<'a>,
+        fields: &FieldCache<'a>,
+    ) -> Vec<Relation<'a>> {
         let mut relations = Vec::new();
         if let Some(object) = self.object_for(&self.relations, event) {
             let evaluator = self.evaluator(event);
-            let scope =
-                Scope::new(event, object, Some(fields)).with_evaluator(evaluator.as_ref());
+            let scope = Scope::new(event, object, Some(fields)).with_evaluator(evaluator.as_ref());
             for rule in &self.relations {
                 rule.push_all(scope, event, &mut relations);
             }

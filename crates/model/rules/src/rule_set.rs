@@ -215,7 +215,9 @@ impl Rules {
     /// The sentence of an event that no rule describes. `None` if a rule does, or if its payload has no message.
     pub fn default_sentence<'a>(&'a self, event: &EventView<'a>) -> Option<DefaultSentence<'a>> {
         let applied = self.apply_to(event);
-        applied.default_sentence().filter(|_| applied.summary().is_none())
+        applied
+            .default_sentence()
+            .filter(|_| applied.summary().is_none())
     }
 
     /// The sentence of a rule, or else the default one.

@@ -9,7 +9,7 @@ use clap::Args;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 use tidings_api_types::status::AgentStatus;
-use tidings_api_types::status_sections::RetentionSection;
+use tidings_api_types::status_sections::{HistoryIndexSection, RetentionSection};
 use tidings_client::{Client, Health, Server};
 use tidings_event_handlers::{HandlerReport, ScriptOutcome};
 
@@ -23,6 +23,8 @@ use crate::terminal::printable::printable;
 
 /// The status of an agent that reaches no leader must not wait for the incidents.
 const INCIDENTS_WAIT_MAX: Duration = Duration::from_millis(500);
+/// From this lag of the index on, questions are noticeably slower.
+const INDEX_LAG_SECONDS_MIN: u64 = 5;
 
 /// The arguments of `tidings status`.
 #[derive(Args, Debug)]
@@ -138,6 +140,15 @@ fn render(status: &Value, health: &Health, address: &str, terminal: TerminalStyl
     if known.section::<RetentionSection>().is_some() {
         let warning = "its retention needs attention: see the section retention";
         let _ = writeln!(text, "{}", terminal.paint(Style::Red, warning));
+    }
+    let index = known.section::<HistoryIndexSection>();
+    if let Some(index) = index.filter(|it| it.lag_seconds >= INDEX_LAG_SECONDS_MIN) {
+        let warning = format!(
+            "its index is behind by {} and {}: searches and counts are slower until it has caught up",
+            format_seconds(index.lag_seconds),
+            format_bytes(index.unindexed_bytes)
+        );
+        let _ = writeln!(text, "{}", terminal.paint(Style::Yellow, &warning));
     }
     text += &facts_text(&facts, width, terminal);
     for (name, facts) in &sections {
@@ -268,6 +279,15 @@ mod tests {
             render(&status, &health, "http://h:1", TerminalStyle::PLAIN),
             "http://h:1 is ready\n  last contact   12 ms\n  node           n1\\u{1b}[2J\n  uptime         1 h 1 min\nlog\n  first          1\n  last           12,345\nsettings\n  retention age  7 d\nstorage\n  history bytes  4.8 MiB\nservers\n  NAME  ROLE            HTTP  PEER  LAST CONTACT  LOG INDEX  ID\n  n1    voter (leader)  -     -     -             -          7\n"
         );
+    }
+
+    #[test]
+    fn index_that_is_behind_is_announced_with_its_lag() {
+        let status = json!({ "HistoryIndex": { "UnindexedBytes": 1 << 30, "LagSeconds": 40 } });
+        let health = Health { not_ready: None };
+        let text = render(&status, &health, "h", TerminalStyle::PLAIN);
+        let expected = "h is ready\nits index is behind by 40 s and 1.0 GiB: searches and counts";
+        assert!(text.starts_with(expected), "{text}");
     }
 
     #[test]

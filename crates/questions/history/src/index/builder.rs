@@ -170,7 +170,12 @@ impl PartBuilder {
         }
     }
 
-    fn shape_of(&mut self, event: &EventView<'_>, applied: &AppliedRules<'_>, rules: &Rules) -> u32 {
+    fn shape_of(
+        &mut self,
+        event: &EventView<'_>,
+        applied: &AppliedRules<'_>,
+        rules: &Rules,
+    ) -> u32 {
         let severity = Shape::encode_severity(applied.severity());
         let (namespace, topic) = (event.namespace(), event.topic());
         let (r#type, source) = (event.type_(), event.source());

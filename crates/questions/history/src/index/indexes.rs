@@ -314,7 +314,12 @@ impl Indexes {
             return SearchIndex::Failed;
         };
         let rules = rules.current();
-        let draft = Draft::new(segment.first, &rules, Layout::Compact, self.config.percent_max);
+        let draft = Draft::new(
+            segment.first,
+            &rules,
+            Layout::Compact,
+            self.config.percent_max,
+        );
         let build = Build {
             history: &*self.history,
             rules: &rules,

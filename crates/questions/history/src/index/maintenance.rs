@@ -371,7 +371,12 @@ impl<'a> Maintenance<'a> {
     }
 
     /// Hands the parts to questions. The segments are those of the time `seen`.
-    fn publish(&self, segments: &mut BTreeMap<Index, IndexedSegment>, seen: Timestamp, rules: &Rules) {
+    fn publish(
+        &self,
+        segments: &mut BTreeMap<Index, IndexedSegment>,
+        seen: Timestamp,
+        rules: &Rules,
+    ) {
         let mut status = IndexStatus {
             damaged_files: self.damaged_files,
             ..IndexStatus::default()

@@ -234,7 +234,11 @@ mod tests {
             (1.5, 3.0, 8, false, false),
         ] {
             let demand = Demand { indexer, others };
-            assert_eq!(demand.saturates(cores, has_questions), expected, "{demand:?}");
+            assert_eq!(
+                demand.saturates(cores, has_questions),
+                expected,
+                "{demand:?}"
+            );
         }
     }
 }

@@ -2,8 +2,8 @@
 
 mod archived;
 mod erased;
-mod growing;
 mod examples;
+mod growing;
 mod memory_history;
 mod values;
 

@@ -80,10 +80,14 @@ impl TokenCollector {
         if self.topics.len() <= topic as usize {
             (self.topics).resize_with(topic as usize + 1, TopicTokens::default);
         }
-        let (tokens, recent) = (&mut self.topics[topic as usize], &mut self.recent[..RECENT_TOKENS]);
+        let (tokens, recent) = (
+            &mut self.topics[topic as usize],
+            &mut self.recent[..RECENT_TOKENS],
+        );
         for_each_token(text, |place| {
             if place.len() <= SHORT_TOKEN_BYTES {
-                let token = RecentToken::new(&text.as_bytes()[place.start..], place.len(), topic, block);
+                let token =
+                    RecentToken::new(&text.as_bytes()[place.start..], place.len(), topic, block);
                 if std::mem::replace(&mut recent[token.slot()], token) == token {
                     return;
                 }

@@ -55,7 +55,9 @@ fn conclude(condition: &Condition, event: &EventView<'_>, rules: &Rules) -> Opti
         }
         Condition::Text(needle) => {
             let mut is_present = needle.is_in(&event.id());
-            searched_texts(event, &rules.apply_to(event), &mut |text| is_present |= needle.is_in(text));
+            searched_texts(event, &rules.apply_to(event), &mut |text| {
+                is_present |= needle.is_in(text)
+            });
             necessary(is_present)
         }
     }

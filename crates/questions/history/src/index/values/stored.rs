@@ -80,10 +80,15 @@ impl ValuesWriter {
     }
 
     /// Only a file repays the time of compressing them.
-    pub(in crate::index) fn sections(&self, is_for_file: bool) -> impl Iterator<Item = (Section, Vec<u8>)> {
+    pub(in crate::index) fn sections(
+        &self,
+        is_for_file: bool,
+    ) -> impl Iterator<Item = (Section, Vec<u8>)> {
         (0..VALUE_SECTIONS).map(move |field| {
             let writers = self.topics.iter().map(|it| it[usize::from(field)].as_ref());
-            let topics: Topics<Vec<u8>> = writers.map(|it| it.map(|it| it.pieces(is_for_file))).collect();
+            let topics: Topics<Vec<u8>> = writers
+                .map(|it| it.map(|it| it.pieces(is_for_file)))
+                .collect();
             let bytes = postcard::to_stdvec(&topics).expect("lists of bytes can always be encoded");
             (Section::Values(field), bytes)
         })
