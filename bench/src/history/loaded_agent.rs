@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::asking::Frames;
 use super::events::Events;
 use super::questions::{Question, Request};
+use super::settling::await_idle;
 use super::survey::{Subjects, Survey};
 use super::timing::{Effort, Timed};
 use crate::agent::{self, AgentStatus};
@@ -158,6 +159,10 @@ impl LoadedAgent {
         let frames = self.frames()?;
         let started = self.server.cpu_time()?;
         let rows = frames.ask(request)?;
+        if request.counts_payload_field() {
+            // The agent then reads the field of the other events in the background. That is a cost of the first answer.
+            await_idle(&self.server)?;
+        }
         let first_cpu_ms = (self.server.cpu_time()? - started).as_secs_f64() * 1e3;
         let round = |_| {
             let started = self.server.cpu_time()?;

@@ -15,6 +15,16 @@ pub enum Request {
 }
 
 impl Request {
+    /// Whether it groups events by a field of the payload.
+    pub fn counts_payload_field(&self) -> bool {
+        match self {
+            Request::Events(..) => false,
+            Request::Count(parameters)
+            | Request::Largest(parameters, _)
+            | Request::Facets(parameters) => parameters.contains("by=Payload"),
+        }
+    }
+
     /// The most rows that an answer has.
     pub fn rows_max(&self) -> usize {
         match self {
