@@ -132,7 +132,7 @@ impl Driver {
         if let Some(commands) = step.commands.filter(|_| self.leading_term() == Some(term)) {
             self.propose(commands).await?;
         }
-        self.tracking.note_step(step.report);
+        self.tracking.note_step(step.report, step.newest);
         Ok(step.report)
     }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use tidings_api_types::incidents::SOURCE;
 use tidings_causes::Sources;
+use tidings_encoding::Index;
 use tidings_history::{Indexes, Limit, Pace, Past};
 use tidings_incidents::{Inflow, Input, Report, Tracker};
 use tidings_raft::Replica;
@@ -41,6 +42,8 @@ pub(super) enum Request {
 pub(super) struct Step {
     pub(super) commands: Option<CommandGroup>,
     pub(super) report: Report,
+    /// The newest frame when the step began.
+    pub(super) newest: Index,
 }
 
 /// The handle of the thread.
@@ -125,6 +128,7 @@ impl Stepper {
         Ok(Step {
             commands,
             report: tracker.report(),
+            newest: view.index,
         })
     }
 }

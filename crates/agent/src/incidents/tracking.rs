@@ -8,7 +8,7 @@ use tidings_api::{Metric, StatusSource};
 use tidings_api_types::incidents::TOPIC;
 use tidings_api_types::status::AgentStatus;
 use tidings_api_types::status_sections::IncidentsSection;
-use tidings_encoding::{FrameView, NamespaceSet, Severity, fields_of, string_of};
+use tidings_encoding::{FrameView, Index, NamespaceSet, Severity, fields_of, string_of};
 use tidings_incidents::Report;
 use tidings_raft::Replica;
 use tidings_telemetry::prometheus::{Exposition, label};
@@ -32,6 +32,8 @@ struct Local {
     /// `None` unless this server leads.
     last_step: Option<Instant>,
     report: Report,
+    /// The newest frame when the last step began.
+    newest: Index,
 }
 
 impl Tracking {
@@ -57,9 +59,17 @@ impl Tracking {
         self.is_stepping.load(Ordering::SeqCst)
     }
 
-    pub(super) fn note_step(&self, report: Report) {
+    pub(super) fn note_step(&self, report: Report, newest: Index) {
         let mut local = self.local.lock();
-        (local.last_step, local.report) = (Some(Instant::now()), report);
+        (local.last_step, local.report, local.newest) = (Some(Instant::now()), report, newest);
+    }
+
+    /// The frames that the tracker has not examined yet. 0 unless this server leads.
+    fn lag_frames(&self) -> u64 {
+        let newest = self.replica.state().index;
+        let local = self.local.lock();
+        let arrived = newest.get().saturating_sub(local.newest.get());
+        local.last_step.map_or(0, |_| arrived + local.report.frames_behind)
     }
 
     pub(super) fn end_leadership(&self) {
@@ -109,6 +119,7 @@ impl StatusSource for Tracking {
             open: problem.is_none().then(|| self.open_impacts().len() as u64),
             tracking: problem.map_or_else(|| "ok".to_owned(), |it| it.full_text()),
             watched: report.watched,
+            lag_frames: self.lag_frames(),
             dropped: report.dropped,
             timeouts: report.timeouts,
         });
@@ -125,9 +136,10 @@ impl StatusSource for Tracking {
         } = self.local.lock().clone();
         let age = last_step.map_or(0, |it| it.elapsed().as_secs());
         #[rustfmt::skip]
-        let metrics: [(_, _, u64); 4] = [
+        let metrics: [(_, _, u64); 5] = [
             ("tidings_incidents_not_tracked", "1 while incidents are not tracked, although this server's setting asks for it.", is_failing.into()),
             ("tidings_incidents_last_step_age_seconds", "Time since the leader last compared failures with the incidents; 0 on other servers.", age),
+            ("tidings_incidents_lag_frames", "Frames that the leader has not examined for incidents yet; 0 on other servers.", self.lag_frames()),
             ("tidings_incidents_dropped_total", "Failures that were not examined, because too many different things failed at once.", report.dropped),
             ("tidings_incidents_timeouts_total", "Searches for the causes of incidents that have ended at their time limit.", report.timeouts),
         ];

@@ -169,6 +169,8 @@ pub struct IncidentsSection {
     pub open: Option<u64>,
     /// Of the leader: the objects, alerts and services that it watches.
     pub watched: u64,
+    /// Of the leader: the frames that it has not examined yet. It examines new ones about once a second.
+    pub lag_frames: u64,
     /// Failures that this server has not examined, because too many different things failed at once.
     pub dropped: u64,
     /// Searches for causes that have ended at their time limit.

@@ -39,6 +39,11 @@ impl Past {
         &*self.history
     }
 
+    /// Whether publishers need all of the machine, so that work in the background should do as little as it can.
+    pub fn is_saturated(&self) -> bool {
+        self.indexes.as_ref().is_some_and(|it| it.is_saturated())
+    }
+
     /// Passes the matching events to `each`, in the order of the question, until it breaks or the limit is reached. The
     /// frame in which it breaks counts as searched.
     ///

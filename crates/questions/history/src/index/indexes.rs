@@ -165,7 +165,7 @@ impl Indexes {
     }
 
     /// Whether publishers leave so little of the machine that the indexer cannot keep up, and has made way for them.
-    pub fn is_saturated(&self) -> bool {
+    pub(crate) fn is_saturated(&self) -> bool {
         (self.current.lock().saturated_until).is_some_and(|until| Instant::now() < until)
     }
 

@@ -22,9 +22,11 @@ use crate::inflow::{Batch, Inflow};
 const LOOK_BACK_TIME: i64 = 30 * MINUTE;
 /// The same in frames, for a timeline with a storm.
 const LOOK_BACK_FRAMES_MAX: u64 = 1_000_000;
-/// A step reads so many frames at once, and further ones only within this time. So a storm costs publishers little.
+/// A step reads so many frames at once, and further ones only within this time.
 const WINDOW_FRAMES: u64 = 25_000;
-const READ_TIME_MAX: Duration = Duration::from_millis(100);
+const READ_TIME_MAX: Duration = Duration::from_secs(2);
+/// The same while publishers saturate the server, so that the tracker costs them little.
+const SATURATED_READ_TIME_MAX: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Default)]
 pub(crate) struct Watcher {
@@ -207,7 +209,11 @@ impl Watcher {
                 let window = next..end.min(Index(next.get() + frames_max.unwrap_or(WINDOW_FRAMES)));
                 next = window.end;
                 self.read_frames(window, &selection, examiner)?;
-                has_time = frames_max.is_none() && began.elapsed() < READ_TIME_MAX;
+                let time_max = match explainer.past.is_saturated() {
+                    true => SATURATED_READ_TIME_MAX,
+                    false => READ_TIME_MAX,
+                };
+                has_time = frames_max.is_none() && began.elapsed() < time_max;
             }
         }
         self.frames_behind = end.get() - next.get();
