@@ -52,6 +52,8 @@ export interface Diagnosis {
   /** The closest relation first, and within it the newest change. */
   Changes: Change[];
   Omitted: number;
+  /** Whether `Omitted` is only a lower bound. */
+  MoreOmitted?: boolean;
   /** Whether the server reached a limit before the beginning of the window. */
   More: boolean;
   /** The best first. Servers of earlier versions send neither this nor the following fields. */

@@ -82,10 +82,11 @@ export function ChangesBefore({ isWanted, ...props }: Props & { isWanted: boolea
   );
 }
 
-function Remark({ answer: { Changes, Omitted, More }, window }: { answer: Diagnosis; window: string }): JSX.Element {
+function Remark({ answer, window }: { answer: Diagnosis; window: string }): JSX.Element {
+  const { Changes, Omitted, MoreOmitted, More } = answer;
   return (
     <p class="hint">
-      {Omitted > 0 && `${formatCount(Omitted)} further changes are not listed. `}
+      {Omitted > 0 && `${MoreOmitted ? "At least " : ""}${formatCount(Omitted)} further changes are not listed. `}
       {More && "The server reached its limit, so older changes can be missing."}
       {Changes.length === 0 && !More && `Nothing related changed in the ${window} before.`}
     </p>

@@ -57,6 +57,10 @@ pub struct PrecedingChanges {
     pub changes: Vec<PrecedingChange>,
     /// Number of changes beyond `limit`.
     pub omitted: u64,
+    /// Whether `Omitted` is only a lower bound, because the window has more than 5,000 changes. `Changes` still has the
+    /// closest ones of the whole window.
+    #[serde(default)]
+    pub more_omitted: bool,
     /// Whether the time was over before the whole window was searched.
     pub more: bool,
     /// The likely causes of the last day, the best first. Empty if no recorded change explains the event. Absent in
@@ -80,6 +84,7 @@ impl PrecedingChanges {
             until,
             changes: Vec::new(),
             omitted: 0,
+            more_omitted: false,
             more: false,
             causes: None,
             symptoms: Vec::new(),

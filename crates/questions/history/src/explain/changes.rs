@@ -3,25 +3,30 @@
 use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::ops::{ControlFlow, Range};
+use std::ops::{ControlFlow, Range, RangeInclusive};
 use std::time::Duration;
 
 use tidings_api_types::history::{ChangeRelation, ObjectName, PrecedingChange, PrecedingChanges};
 use tidings_encoding::{EventView, Timestamp};
-use tidings_filter::TopicSet;
+use tidings_filter::{Attribute, Condition, Needle, TopicSet};
 use tidings_rules::Relation;
 
 use super::explainer::{Explainer, only_changes};
 use super::names::{
-    is_open, is_same, names_namespace, object_in_cluster, own_object, related_objects,
+    is_by_name, is_open, is_same, names_namespace, object_in_cluster, own_object, related_objects,
 };
 use super::stored_event::StoredEvent;
 use crate::clusters::ClusterScope;
 use crate::moment::MomentError;
-use crate::question::Order;
+use crate::past::scan_events;
+use crate::question::{Order, Question};
 
 /// Size of the listed events from which further ones are only counted.
 const EVENTS_BYTES_MAX: usize = 4 << 20;
+/// The newest changes of a window that are all examined and counted. Of older ones, only those are read that can be listed.
+const COUNTED_CHANGES_MAX: usize = 5_000;
+/// Older changes are read in batches of this size. What a batch finds narrows the search of the next one.
+const BATCH_CHANGES: usize = 200;
 
 /// Where an event happened.
 struct Place<'a> {
@@ -29,6 +34,21 @@ struct Place<'a> {
     objects: Vec<Relation<'a>>,
     node: Cow<'a, str>,
     cluster: ClusterScope<'a>,
+}
+
+/// Finds the changes that are closest to an event.
+struct ChangeSearch<'a> {
+    explainer: &'a Explainer<'a>,
+    event: &'a EventView<'a>,
+    place: Place<'a>,
+    /// Whether changes after the event count.
+    has_later: bool,
+    count_max: usize,
+    /// By relation, time and the order in which they were found.
+    closest: BTreeMap<(ChangeRelation, Reverse<Timestamp>, u64), (String, StoredEvent)>,
+    found: u64,
+    /// Whether the limit has ended a scan.
+    is_cut: bool,
 }
 
 impl Explainer<'_> {
@@ -44,32 +64,41 @@ impl Explainer<'_> {
         window: Duration,
         count_max: usize,
     ) -> Result<PrecedingChanges, MomentError> {
+        self.changes_before_counting(event, at, window, count_max, COUNTED_CHANGES_MAX)
+    }
+
+    /// The same, with another number in place of [`COUNTED_CHANGES_MAX`].
+    pub(crate) fn changes_before_counting(
+        &self,
+        event: &StoredEvent,
+        at: Option<Timestamp>,
+        window: Duration,
+        count_max: usize,
+        counted_max: usize,
+    ) -> Result<PrecedingChanges, MomentError> {
         let event = &event.view();
-        let (place, until) = (Place::of(event, self), at.unwrap_or(event.time()));
+        let until = at.unwrap_or(event.time());
         let none = PrecedingChanges::none(until, window);
         let mut question = only_changes(self.question(TopicSet::everything()));
         // By time and not by index, because a webhook can report a change after its consequences.
         question.times = none.since..Timestamp::from_unix_micros(until.as_unix_micros() + 1);
-        let (mut closest, mut total) = (BTreeMap::new(), 0_u64);
-        let searched = self.past.scan(&question, self.limit, |change| {
-            let is_earlier = at.is_some()
-                || ((change.time(), change.index()) <= (until, event.index())
-                    && (change.index(), change.id()) != (event.index(), event.id()));
-            if is_earlier && let Some((relation, via)) = place.relation_to(&Place::of(change, self))
-            {
-                total += 1;
-                closest.insert(
-                    (relation, Reverse(change.time()), total),
-                    (via, StoredEvent::of(change)),
-                );
-                if closest.len() > count_max {
-                    closest.pop_last();
-                }
-            }
-            ControlFlow::Continue(())
-        })?;
+        let mut search = ChangeSearch {
+            explainer: self,
+            event,
+            place: Place::of(event, self),
+            has_later: at.is_some(),
+            count_max,
+            closest: BTreeMap::new(),
+            found: 0,
+            is_cut: false,
+        };
+        let all = ChangeRelation::Object..=ChangeRelation::Cluster;
+        let has_older = search.scan(&mut question, &all, counted_max)?;
+        if has_older {
+            search.add_older(&question)?;
+        }
         let (mut changes, mut bytes) = (Vec::new(), 0);
-        for ((relation, ..), (via, change)) in closest {
+        for ((relation, ..), (via, change)) in search.closest {
             changes.push(self.with_fields(&change, relation, via)?);
             bytes += change.bytes();
             if bytes > EVENTS_BYTES_MAX {
@@ -77,9 +106,10 @@ impl Explainer<'_> {
             }
         }
         Ok(PrecedingChanges {
-            omitted: total - changes.len() as u64,
+            omitted: search.found - changes.len() as u64,
             changes,
-            more: !searched.is_complete || self.limit.is_reached(),
+            more_omitted: has_older,
+            more: search.is_cut || self.limit.is_reached(),
             ..none
         })
     }
@@ -145,6 +175,73 @@ impl Explainer<'_> {
     }
 }
 
+impl ChangeSearch<'_> {
+    /// Adds those changes of a question that are closer than the farthest one so far.
+    fn add_older(&mut self, older: &Question) -> Result<(), MomentError> {
+        use ChangeRelation::{Cluster, Namespace, Node, Object};
+        for relations in [Object..=Object, Node..=Node, Namespace..=Cluster] {
+            let (mut question, mut has_further) = (older.clone(), true);
+            while has_further && !self.is_cut {
+                let is_full = self.closest.len() == self.count_max;
+                match self.closest.last_key_value().filter(|_| is_full) {
+                    Some(((farthest, ..), _)) if farthest < relations.start() => break,
+                    Some(((farthest, time, _), _)) if farthest == relations.start() => {
+                        question.times.start = time.0;
+                    }
+                    _ => {}
+                }
+                has_further = self.scan(&mut question, &relations, BATCH_CHANGES)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the changes with these relations. If it ends after about `examined_max` changes, it returns true, and leaves
+    /// the other frames in the question.
+    fn scan(
+        &mut self,
+        question: &mut Question,
+        relations: &RangeInclusive<ChangeRelation>,
+        examined_max: usize,
+    ) -> Result<bool, MomentError> {
+        let mut walk = self.explainer.past.walk(question, self.explainer.limit);
+        if let Some(condition) = self.place.condition_for(*relations.end()) {
+            walk = walk.narrowed(condition).with_relations();
+        }
+        let (mut examined, mut frame, mut rest_end) = (0, None, None);
+        let searched = scan_events(walk, question, |change| {
+            if frame.replace(change.index()) != Some(change.index()) && examined >= examined_max {
+                rest_end = Some(change.index().next());
+                return ControlFlow::Break(());
+            }
+            examined += 1;
+            self.add(change, relations);
+            ControlFlow::Continue(())
+        })?;
+        self.is_cut |= rest_end.is_none() && !searched.is_complete;
+        question.frames.end = rest_end.unwrap_or(question.frames.start);
+        Ok(rest_end.is_some())
+    }
+
+    fn add(&mut self, change: &EventView<'_>, relations: &RangeInclusive<ChangeRelation>) {
+        let event = self.event;
+        let is_earlier = self.has_later
+            || ((change.time(), change.index()) <= (event.time(), event.index())
+                && (change.index(), change.id()) != (event.index(), event.id()));
+        if is_earlier
+            && let Some((relation, via)) = self.place.relation_to(&Place::of(change, self.explainer))
+            && relations.contains(&relation)
+        {
+            self.found += 1;
+            let rank = (relation, Reverse(change.time()), self.found);
+            self.closest.insert(rank, (via, StoredEvent::of(change)));
+            if self.closest.len() > self.count_max {
+                self.closest.pop_last();
+            }
+        }
+    }
+}
+
 impl<'a> Place<'a> {
     fn of(event: &EventView<'a>, explainer: &Explainer<'a>) -> Place<'a> {
         let (rules, cluster) = (
@@ -158,6 +255,23 @@ impl<'a> Place<'a> {
             node: rules.node(event),
             cluster,
         }
+    }
+
+    /// What the index has of each change with this relation or a closer one. `None` if it can be any change.
+    fn condition_for(&self, relation: ChangeRelation) -> Option<Condition> {
+        let mut any = match relation {
+            ChangeRelation::Object | ChangeRelation::Node => Vec::new(),
+            _ => return None,
+        };
+        for object in self.objects.iter().filter(|it| !it.key.is_empty()) {
+            any.extend([&object.key, &object.name].map(|it| Condition::Key(it.to_string())));
+            // A name also means the objects that have it as their subject.
+            any.extend(is_by_name(object).then(|| Condition::Text(Needle::whole(&object.key))));
+        }
+        if relation == ChangeRelation::Node && !self.node.is_empty() {
+            any.push(Condition::Is(Attribute::Node, self.node.to_string()));
+        }
+        Some(Condition::Any(any))
     }
 
     fn namespaces(&self) -> impl Iterator<Item = &str> {

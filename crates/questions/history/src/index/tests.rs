@@ -452,6 +452,56 @@ fn explanation_reads_only_related_events_and_equals_a_plain_scan() {
 }
 
 #[test]
+fn closest_changes_are_found_without_reading_all_changes_of_a_storm() {
+    let history = MemoryHistory::default();
+    let change = |topic, key: &str, r#type: &str, second: usize| {
+        let event = event_json(topic, "a", key, r#"{"Job":{"Version":1},"Node":{"Name":"n7"}}"#);
+        let time = format!("00:{:02}:{:02}.000000Z", second / 60, second % 60);
+        let event = event.replace(r#""T""#, r#type).replace(r#""api""#, r#""nomad""#);
+        event.replace("00:00:00.000000Z", &time)
+    };
+    for number in 0..3_000 {
+        // Some changes are late, and some frames have two.
+        let second = number / 2 * (1 + usize::from(number % 7 > 0));
+        let key = format!("j{}", if number % 2 == 0 { 0 } else { number % 500 });
+        let job = change("Job", &key, r#""JobRegistered""#, second);
+        history.push(&match number % 1_000 {
+            5 => vec![change("Node", "id7", r#""NodeDrain""#, second), job],
+            _ => vec![job],
+        });
+        if number % 300 == 0 {
+            history.seal();
+        }
+    }
+    for job in ["j0", "j7", "absent"] {
+        let payload = format!(r#"{{"Allocation":{{"JobID":"{job}","NodeID":"id7","NodeName":"n7"}}}}"#);
+        history.push(&[event_json("Allocation", "a", "k", &payload).replace("T00:00", "T00:59")]);
+    }
+    history.seal();
+    let indexed = Indexed::new(history, 100);
+    let explainer = Explainer {
+        past: &indexed.past,
+        view: &StateMachine::new(Settings::default()).view(),
+        rules: built_in(),
+        grants: &Arc::new(Grants::unlimited()),
+        limit: &Limit::none(),
+    };
+    for (index, first_relation) in [(3_001, "object"), (3_002, "object"), (3_003, "node")] {
+        let event = explainer.find_event(Index(index), None).unwrap().unwrap();
+        let [(all, _), (some, read)] = [usize::MAX, 20].map(|counted_max| {
+            indexed.history.take_read_frames();
+            let window = Duration::from_secs(3_600);
+            let answer = explainer.changes_before_counting(&event, None, window, 12, counted_max);
+            (serde_json::json!(answer.unwrap()), indexed.history.take_read_frames())
+        });
+        assert_eq!(some["Changes"], all["Changes"]);
+        assert_eq!(some["Changes"][0]["Relation"], first_relation);
+        assert_eq!([&all["MoreOmitted"], &some["MoreOmitted"], &some["More"]], [false, true, false]);
+        assert!(read < 1_000, "{read}");
+    }
+}
+
+#[test]
 fn content_of_hidden_events_does_not_change_what_is_read() {
     let indexed = Indexed::with_rare_word();
     let as_team = |text, namespace, key_prefix| {

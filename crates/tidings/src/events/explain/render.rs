@@ -123,7 +123,8 @@ fn add_changes(
         } else {
             ""
         };
-        report.note(&format!("{further} not shown.{remedy}"));
+        let bound = if answer.more_omitted { "At least " } else { "" };
+        report.note(&format!("{bound}{further} not shown.{remedy}"));
     }
     if answer.more {
         report.note("The time was over before the search was complete: use a shorter --window.");
