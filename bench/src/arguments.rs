@@ -19,6 +19,7 @@ use crate::incidents;
 use crate::kubernetes;
 use crate::report::Output;
 use crate::run_options::RunOptions;
+use crate::storm;
 use crate::system::System;
 use crate::workload::Workload;
 
@@ -121,6 +122,8 @@ pub enum Command {
     Kubernetes(kubernetes::Options),
     /// Measure how long each view of an incident takes to appear in the web page, in Chromium
     Page(history::web_page::Options),
+    /// Measure the questions of the web page and of `explain`, and the backlogs, while 20,000 events arrive each second
+    Storm(storm::Options),
     /// Run the bare broadcaster
     #[command(hide = true)]
     Bare {

@@ -9,7 +9,7 @@
 //!              └───────────► results ─► targets, report
 //! ```
 //!
-//! `archive`, `causes`, `delivery`, `gossip`, `gluster`, `growth` and `history` are subcommands with measurements and
+//! `archive`, `causes`, `delivery`, `gossip`, `gluster`, `growth`, `history` and `storm` are subcommands with measurements and
 //! reports of their own.
 
 mod agent;
@@ -42,6 +42,7 @@ mod report;
 mod results;
 mod run_options;
 mod scale;
+mod storm;
 mod system;
 mod systems;
 mod targets;
@@ -105,6 +106,7 @@ fn run() -> Result<ExitCode> {
         Some(Command::Incidents(options)) => incidents::run(options),
         Some(Command::Kubernetes(options)) => kubernetes::run(options),
         Some(Command::Page(options)) => history::web_page::run(options),
+        Some(Command::Storm(options)) => storm::run(options),
         None => compare(&arguments.options, Deployment::Single, None),
     }
 }

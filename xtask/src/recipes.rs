@@ -31,7 +31,7 @@ const TEST_STEP_LIMIT: Duration = Duration::from_secs(30 * 60);
 /// How long one test program may take. On two slow cores, the longest needs about five minutes.
 const TEST_PROGRAM_LIMIT: Duration = Duration::from_secs(15 * 60);
 /// The comparisons, each as short as it can be: that they work, not what they say.
-const BENCH_SMOKES: [(&str, &str); 10] = [
+const BENCH_SMOKES: [(&str, &str); 11] = [
     ("bench, smoke", "--peers tidings"),
     ("bench of pools, smoke", "gossip --members 4 --only event"),
     ("bench beside glustereventsd, smoke", "gluster"),
@@ -41,6 +41,7 @@ const BENCH_SMOKES: [(&str, &str); 10] = [
     ("bench of incidents, smoke", "incidents"),
     ("bench of the history, smoke", "history"),
     ("bench of causes, smoke", "causes --only long-history"),
+    ("bench of a storm, smoke", "storm"),
     ("bench of the archive, smoke", "archive --alone"),
 ];
 /// Those that fail on a busy machine: after an election under load, or at a time limit of the browser.

@@ -69,7 +69,9 @@ impl Tracking {
         let newest = self.replica.state().index;
         let local = self.local.lock();
         let arrived = newest.get().saturating_sub(local.newest.get());
-        local.last_step.map_or(0, |_| arrived + local.report.frames_behind)
+        local
+            .last_step
+            .map_or(0, |_| arrived + local.report.frames_behind)
     }
 
     pub(super) fn end_leadership(&self) {

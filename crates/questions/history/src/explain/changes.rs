@@ -229,7 +229,8 @@ impl ChangeSearch<'_> {
             || ((change.time(), change.index()) <= (event.time(), event.index())
                 && (change.index(), change.id()) != (event.index(), event.id()));
         if is_earlier
-            && let Some((relation, via)) = self.place.relation_to(&Place::of(change, self.explainer))
+            && let Some((relation, via)) =
+                self.place.relation_to(&Place::of(change, self.explainer))
             && relations.contains(&relation)
         {
             self.found += 1;

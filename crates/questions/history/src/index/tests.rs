@@ -455,9 +455,16 @@ fn explanation_reads_only_related_events_and_equals_a_plain_scan() {
 fn closest_changes_are_found_without_reading_all_changes_of_a_storm() {
     let history = MemoryHistory::default();
     let change = |topic, key: &str, r#type: &str, second: usize| {
-        let event = event_json(topic, "a", key, r#"{"Job":{"Version":1},"Node":{"Name":"n7"}}"#);
+        let event = event_json(
+            topic,
+            "a",
+            key,
+            r#"{"Job":{"Version":1},"Node":{"Name":"n7"}}"#,
+        );
         let time = format!("00:{:02}:{:02}.000000Z", second / 60, second % 60);
-        let event = event.replace(r#""T""#, r#type).replace(r#""api""#, r#""nomad""#);
+        let event = event
+            .replace(r#""T""#, r#type)
+            .replace(r#""api""#, r#""nomad""#);
         event.replace("00:00:00.000000Z", &time)
     };
     for number in 0..3_000 {
@@ -474,7 +481,8 @@ fn closest_changes_are_found_without_reading_all_changes_of_a_storm() {
         }
     }
     for job in ["j0", "j7", "absent"] {
-        let payload = format!(r#"{{"Allocation":{{"JobID":"{job}","NodeID":"id7","NodeName":"n7"}}}}"#);
+        let payload =
+            format!(r#"{{"Allocation":{{"JobID":"{job}","NodeID":"id7","NodeName":"n7"}}}}"#);
         history.push(&[event_json("Allocation", "a", "k", &payload).replace("T00:00", "T00:59")]);
     }
     history.seal();
@@ -492,11 +500,17 @@ fn closest_changes_are_found_without_reading_all_changes_of_a_storm() {
             indexed.history.take_read_frames();
             let window = Duration::from_secs(3_600);
             let answer = explainer.changes_before_counting(&event, None, window, 12, counted_max);
-            (serde_json::json!(answer.unwrap()), indexed.history.take_read_frames())
+            (
+                serde_json::json!(answer.unwrap()),
+                indexed.history.take_read_frames(),
+            )
         });
         assert_eq!(some["Changes"], all["Changes"]);
         assert_eq!(some["Changes"][0]["Relation"], first_relation);
-        assert_eq!([&all["MoreOmitted"], &some["MoreOmitted"], &some["More"]], [false, true, false]);
+        assert_eq!(
+            [&all["MoreOmitted"], &some["MoreOmitted"], &some["More"]],
+            [false, true, false]
+        );
         assert!(read < 1_000, "{read}");
     }
 }
