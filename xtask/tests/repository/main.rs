@@ -1,5 +1,6 @@
 //! Checks of the repository as a whole.
 
+mod built_commit;
 mod documents;
 mod files;
 mod linting_compiler;
