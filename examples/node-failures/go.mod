@@ -2,6 +2,6 @@ module node-failures
 
 go 1.24
 
-require tidings v0.1.0
+require tidings.example/tidings.git/sdk/go v1.0.0
 
-replace tidings => ../../sdk/go
+replace tidings.example/tidings.git/sdk/go => ../../sdk/go

@@ -13,7 +13,7 @@ import (
 	"os/exec"
 	"time"
 
-	"tidings"
+	tidings "tidings.example/tidings.git/sdk/go"
 )
 
 func main() {

@@ -18,6 +18,7 @@ mod gluster;
 mod guides;
 mod hostile;
 mod incidents;
+mod installing;
 mod kubernetes;
 mod logs;
 mod nomad;

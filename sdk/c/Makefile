@@ -3,7 +3,7 @@ PREFIX ?= /usr/local
 LIBDIR ?= $(PREFIX)/lib
 CFLAGS ?= -O2 -g
 WARNINGS = -std=c11 -Wall -Wextra -Wshadow -Wpedantic
-VERSION = 0.1.0
+VERSION = 1.0.0
 BUILD ?= build
 # On macOS, programs contain the library.
 SHARED = $(if $(filter Darwin,$(shell uname)),,libtidings.so)
@@ -18,6 +18,7 @@ $(BUILD)/tidings.o: tidings.c tidings.h
 $(BUILD)/libtidings.a: $(BUILD)/tidings.o
 	$(AR) rcs $@ $<
 
+# The 0 is the version of the binary interface, not of tidings: it changes only if programs must be linked again.
 $(BUILD)/libtidings.so: $(BUILD)/tidings.o
 	$(CC) $(LDFLAGS) -shared -Wl,-soname,libtidings.so.0 $< -o $@ -pthread
 

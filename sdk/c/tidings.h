@@ -11,6 +11,9 @@
 extern "C" {
 #endif
 
+/* The version of tidings that this library belongs to. */
+#define TIDINGS_VERSION "1.0.0"
+
 /* Default socket of the agent. Override it with the environment variable TIDINGS_SOCKET or tidings_set_socket. */
 #define TIDINGS_SOCKET_DEFAULT "/run/tidings/events.sock"
 

@@ -54,6 +54,10 @@ const BENCH_SMOKES_ALONE: [(&str, &str); 2] = [
 ];
 /// The browser tests run alone. They run one at a time, so other test programs would starve them of CPU time.
 const PAGE: &str = "interop/page";
+/// These tests compile the program and the Rust client again, with the lowest priority. So they can take as long as all
+/// other tests together.
+const INSTALLING: &str = "interop/installing";
+const INSTALLING_LIMIT: Duration = Duration::from_secs(60 * 60);
 /// Seconds for each target of `cargo xtask fuzz` when no number is given.
 const FUZZ_SECONDS: u32 = 60;
 
@@ -108,6 +112,10 @@ fn built_tests(
         let smokes = SideSteps::start(scope, Priority::Normal, |steps| {
             bench_smokes(workspace, &BENCH_SMOKES, steps);
         });
+        let (installing, programs): (Vec<_>, Vec<_>) = programs.into_iter().partition(|it| it.name == INSTALLING);
+        let installations = SideSteps::start(scope, Priority::Normal, |steps| {
+            steps.test_programs("installations from git", installing, INSTALLING_LIMIT);
+        });
         let (page, others): (Vec<_>, _) = programs.into_iter().partition(|it| it.name == PAGE);
         steps.test_programs("tests", others, TEST_PROGRAM_LIMIT);
         smokes.finish(steps);
@@ -116,6 +124,7 @@ fn built_tests(
         steps.run("a day in a cluster", &mut day_command(workspace));
         score.finish(steps);
         further_builds.finish(steps);
+        installations.finish(steps);
     });
 }
 
@@ -199,15 +208,16 @@ pub fn interop(workspace: &Workspace, filter: Option<&str>) -> ExitCode {
         TestProgram::build_matching(tests(workspace, &tools).args(["--test", "interop"]), filter)
     });
     if let Some(programs) = programs {
-        let (page, others): (Vec<_>, _) = programs.into_iter().partition(|it| it.name == PAGE);
+        let is_alone = |it: &TestProgram| [PAGE, INSTALLING].contains(&it.name.as_str());
+        let (alone, others): (Vec<_>, _) = programs.into_iter().partition(is_alone);
         // Tests with a filter may get more rounds than `TEST_PROGRAM_LIMIT` allows.
         let limit = filter.map_or(TEST_PROGRAM_LIMIT, |_| Duration::MAX);
         // The step fails if the filter matches no test at all.
-        if page.is_empty() || !others.is_empty() {
+        if alone.is_empty() || !others.is_empty() {
             steps.test_programs("interop", others, limit);
         }
-        if !page.is_empty() {
-            steps.test_programs("tests of the page", page, limit);
+        for program in alone {
+            steps.test_programs(&program.name.clone(), [program], limit);
         }
     }
     steps.finish()

@@ -1,10 +1,9 @@
-//! The client libraries in `sdk/`: their own tests, those that they share, and their READMEs, with the real agent.
+//! The client libraries in `sdk/`: their own tests and those that they share, with the real agent.
 
 mod drivers;
 mod failover;
 mod proxy;
-mod readmes;
-mod script;
+pub mod script;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -73,32 +72,13 @@ fn go_module_passes_its_tests() -> Result<()> {
 }
 
 /// The tests need the packages of `web/`, which `cargo xtask interop` installs.
-/// They include TLS, the first program of the README, and questions about the past.
+/// They include TLS, and questions about the past.
 #[test]
 fn typescript_package_passes_its_tests() -> Result<()> {
     run(Command::new(path_from_env("TIDINGS_NODE")?)
         .args(["--test", "--test-force-exit"])
         .args(["client", "past", "package"].map(|name| format!("test/{name}.test.js")))
         .current_dir(sdk("typescript")))?;
-    Ok(())
-}
-
-/// Creates a Git repository that contains this folder of `sdk/`.
-fn create_repository(folder: &Path, language: &str) -> Result<()> {
-    std::fs::create_dir_all(folder.join("sdk"))?;
-    run(Command::new("cp")
-        .arg("-r")
-        .args([sdk(language), folder.join("sdk")]))?;
-    for arguments in [
-        &["init", "--quiet", "--initial-branch=main"][..],
-        &["add", "."],
-        &["commit", "--quiet", "--message=Add the library"],
-    ] {
-        run(Command::new("git")
-            .args(["-c", "user.name=test", "-c", "user.email=test@example.com"])
-            .args(arguments)
-            .current_dir(folder))?;
-    }
     Ok(())
 }
 

@@ -9,7 +9,7 @@ import (
 	"log"
 	"os"
 
-	"tidings"
+	tidings "tidings.example/tidings.git/sdk/go"
 )
 
 func main() {
