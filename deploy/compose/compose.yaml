@@ -5,13 +5,13 @@
 #     docker compose up --detach --wait
 #     docker compose exec s1 tidings server list
 #
-# Expects the image tidings:0.1.0, or the one in TIDINGS_IMAGE: it has the program `tidings` in its PATH, and its user
+# Expects the image tidings:1.0.0, or the one in TIDINGS_IMAGE: it has the program `tidings` in its PATH, and its user
 # owns /var/lib/tidings. `cargo xtask dist` builds it. For production, run each server on a machine of its own.
 
 name: tidings
 
 x-agent: &agent
-  image: ${TIDINGS_IMAGE:-tidings:0.1.0}
+  image: ${TIDINGS_IMAGE:-tidings:1.0.0}
   entrypoint: [tidings]
   command: [agent]
   restart: unless-stopped

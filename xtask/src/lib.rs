@@ -18,6 +18,7 @@ mod linting_compiler;
 mod page;
 mod quick;
 mod recipes;
+mod release;
 mod results;
 mod side_steps;
 mod simulation;
@@ -37,7 +38,7 @@ usage: cargo xtask COMMAND
 
   check                     run the linters of all languages; changes nothing
   fix                       apply what the linters can mend
-  generate                  write the files that are derived from routes, settings and rules
+  generate                  write the files that are derived from routes, settings, commands and rules
   test                      run every test
   test --quick [--since REV]
                             run the fast tests that the uncommitted changes, or the last commit, can affect
@@ -57,6 +58,7 @@ usage: cargo xtask COMMAND
                             replay incidents with known causes, and score the answers of `explain`
   dist [--target TRIPLE] [--profile FILE | --no-profile | --binary FILE] [--out DIR]
                             build the packages in target/dist/packages
+  release VERSION           write a new version into all files that name it, and print the remaining steps
   run [ARGS]                build and run `tidings agent --dev`
 ";
 
@@ -128,6 +130,9 @@ fn dispatch(arguments: &[String]) -> Result<ExitCode> {
         ("day", arguments) => recipes::day(&workspace, arguments),
         ("causes", arguments) => recipes::causes(&workspace, arguments),
         ("dist", arguments) => dist::run_command(&workspace, arguments),
+        ("release", [version]) => {
+            release::run_command(workspace.root(), version).map(|()| ExitCode::SUCCESS)
+        }
         ("run", arguments) => recipes::run(&workspace, arguments),
         _ => bail!("unknown command: {}\n\n{MENU}", arguments.join(" ")),
     }

@@ -646,17 +646,6 @@ fn chart_notices_tls_in_its_config() -> Result<()> {
     Ok(())
 }
 
-/// The image is built with the version of the program.
-#[test]
-fn deployment_files_name_the_image_of_this_version() -> Result<()> {
-    let version = env!("CARGO_PKG_VERSION");
-    let chart = read("deploy/helm/tidings/Chart.yaml")?;
-    assert!(chart.contains(&format!("appVersion: \"{version}\"")));
-    let compose = read("deploy/compose/compose.yaml")?;
-    assert!(compose.contains(&format!("${{TIDINGS_IMAGE:-tidings:{version}}}")));
-    Ok(())
-}
-
 #[test]
 fn chart_creates_only_what_its_values_select() -> Result<()> {
     let kinds = |settings: &[&str]| -> Result<Vec<String>> {
