@@ -1,12 +1,10 @@
-// Shared by the tests: starts Chromium, opens the page and publishes events to a running agent.
+// Shared by the tests: opens the page, and publishes events to a running agent.
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
 import { connect, createServer } from "node:net";
-import { delimiter, join } from "node:path";
-import { chromium } from "playwright-core";
 
-/** Long enough for a heavily loaded machine. Waits end as soon as their condition holds. */
-export const TIMEOUT_MS = 60_000;
+import { launch, TIMEOUT_MS } from "./chromium.js";
+
+export { launch, TIMEOUT_MS };
 
 /** URL of the agent under test. */
 export const agent = requireEnv("TIDINGS_ADDR");
@@ -19,32 +17,6 @@ export function requireEnv(name) {
   const value = process.env[name];
   assert(value, `${name} is not set: run the tests with \`cargo xtask interop page\``);
   return value.replace(/\/$/, "");
-}
-
-/** Prefers the headless shell. It builds no browser window for each test, and needs less than half the CPU time. */
-function findChromium() {
-  if (process.env.TIDINGS_CHROMIUM) return process.env.TIDINGS_CHROMIUM;
-  const folders = (process.env.PATH ?? "").split(delimiter);
-  const names = ["chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"];
-  const path = names.flatMap((name) => folders.map((folder) => join(folder, name))).find(existsSync);
-  assert(path, "cannot find chromium in PATH: install it, or set TIDINGS_CHROMIUM to its path");
-  return path;
-}
-
-/** Starts Chromium without its background requests. */
-export async function launch(args = []) {
-  return chromium.launch({
-    executablePath: findChromium(),
-    timeout: TIMEOUT_MS,
-    args: [
-      "--disable-gpu",
-      "--disable-quic",
-      "--disable-background-networking",
-      "--disable-component-update",
-      "--disable-sync",
-      ...args,
-    ],
-  });
 }
 
 /** Opens the page. Its method `done` closes it, and fails on errors, dialogs and requests to other servers.

@@ -22,6 +22,7 @@ mod release;
 mod results;
 mod side_steps;
 mod simulation;
+mod site;
 mod steps;
 mod test_programs;
 pub mod tools;
@@ -58,6 +59,7 @@ usage: cargo xtask COMMAND
                             replay incidents with known causes, and score the answers of `explain`
   dist [--target TRIPLE] [--profile FILE | --no-profile | --binary FILE] [--out DIR]
                             build the packages in target/dist/packages
+  site                      build the manual as a web site in target/site, and check its links
   release VERSION           write a new version into all files that name it, and print the remaining steps
   run [ARGS]                build and run `tidings agent --dev`
 ";
@@ -130,6 +132,10 @@ fn dispatch(arguments: &[String]) -> Result<ExitCode> {
         ("day", arguments) => recipes::day(&workspace, arguments),
         ("causes", arguments) => recipes::causes(&workspace, arguments),
         ("dist", arguments) => dist::run_command(&workspace, arguments),
+        ("site", []) => {
+            println!("open {}", site::build(&workspace)?.join("index.html").display());
+            Ok(ExitCode::SUCCESS)
+        }
         ("release", [version]) => {
             release::run_command(workspace.root(), version).map(|()| ExitCode::SUCCESS)
         }

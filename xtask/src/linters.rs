@@ -13,8 +13,9 @@ use crate::linting_compiler;
 use crate::page;
 use crate::side_steps::{Priority, SideSteps};
 use crate::simulation;
+use crate::site;
 use crate::steps::{Steps, is_ci};
-use crate::tools::python_environment;
+use crate::tools::{mdbook, python_environment};
 use crate::workspace::Workspace;
 
 /// Licences, banned crates and sources of all dependencies.
@@ -37,6 +38,7 @@ pub fn check(workspace: &Workspace) -> ExitCode {
             let python = python(workspace, steps).unwrap_or_else(|| "python3".into());
             go(workspace, steps, &python);
             web(workspace, steps, &python);
+            manual(workspace, steps, &python);
         });
         rust(workspace, &mut steps);
         cargo_deny(workspace, &mut steps);
@@ -199,6 +201,19 @@ fn web(workspace: &Workspace, steps: &mut Steps, python: &Path) {
             .arg(format!("node_modules/{script}"))
             .args(arguments);
         steps.run(name, command.current_dir(workspace.path("web")));
+    }
+}
+
+/// Builds the site of the manual, and tries its navigation and search in a browser.
+fn manual(workspace: &Workspace, steps: &mut Steps, python: &Path) {
+    let site = find(steps, "mdBook", || mdbook(workspace))
+        .and_then(|_| steps.attempt("site", || site::build(workspace)));
+    if let Some(site) = site
+        && let Some(node) = find(steps, "Chromium", || page::install(workspace, python))
+    {
+        let mut test = Command::new(node);
+        test.args(["--test", "site/site.test.js"]).env("TIDINGS_SITE", site);
+        steps.run("site in a browser", test.current_dir(workspace.path("web")));
     }
 }
 

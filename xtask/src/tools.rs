@@ -69,6 +69,9 @@ const MCP_NODE: &str = "nodejs=24.16.0";
 const SEAWEEDFS: &str = "seaweedfs=4.18";
 const GARAGE: &str = "garage=2.2.0";
 
+/// The conda-forge package of mdBook, which builds the site of the manual.
+const MDBOOK: &str = "mdbook=0.5.2";
+
 /// Programs that check the files in `deploy/`, and their conda-forge packages.
 const DEPLOYMENT_TOOLS: [(&str, &str); 2] = [
     ("helm", "kubernetes-helm=4.2.0"),
@@ -477,6 +480,16 @@ pub fn seaweedfs(workspace: &Workspace) -> Result<PathBuf> {
 /// The program of Garage, from conda-forge.
 pub fn garage(workspace: &Workspace) -> Result<PathBuf> {
     conda_program(&workspace.target("interop/garage"), GARAGE, "garage")
+}
+
+/// mdBook from conda-forge, unless the same version is on the `PATH`.
+pub(crate) fn mdbook(workspace: &Workspace) -> Result<PathBuf> {
+    if output(Command::new("mdbook").arg("--version")) == Some(MDBOOK.replace('=', " v")) {
+        return in_path("mdbook");
+    }
+    let remedy = format!("cargo install --locked {}", MDBOOK.replace('=', "@"));
+    conda_program(&workspace.target("interop/mdbook"), MDBOOK, "mdbook")
+        .with_context(|| format!("cannot find mdBook; `{remedy}` installs it"))
 }
 
 fn oauth2_proxy(workspace: &Workspace) -> Result<PathBuf> {

@@ -114,6 +114,20 @@ fn relative_links_in_documents_have_a_target() -> Result<()> {
     Ok(())
 }
 
+#[test]
+fn table_of_contents_lists_every_page_once() -> Result<()> {
+    let docs = root().join("docs");
+    let summary = fs::read_to_string(docs.join("SUMMARY.md"))?;
+    let mut pages = Vec::new();
+    find_files(&docs, &is_markdown, &mut pages)?;
+    for page in pages.iter().filter(|page| !page.ends_with("SUMMARY.md")) {
+        let page = page.strip_prefix(&docs)?.display();
+        let links = summary.matches(&format!("]({page})")).count();
+        assert_eq!(links, 1, "docs/SUMMARY.md must list {page} once");
+    }
+    Ok(())
+}
+
 /// A crate from a registry that a `Cargo.toml` names.
 #[derive(Debug, PartialEq)]
 struct Dependency<'a> {
