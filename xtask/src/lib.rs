@@ -133,7 +133,10 @@ fn dispatch(arguments: &[String]) -> Result<ExitCode> {
         ("causes", arguments) => recipes::causes(&workspace, arguments),
         ("dist", arguments) => dist::run_command(&workspace, arguments),
         ("site", []) => {
-            println!("open {}", site::build(&workspace)?.join("index.html").display());
+            println!(
+                "open {}",
+                site::build(&workspace)?.join("index.html").display()
+            );
             Ok(ExitCode::SUCCESS)
         }
         ("release", [version]) => {

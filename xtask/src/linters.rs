@@ -212,7 +212,8 @@ fn manual(workspace: &Workspace, steps: &mut Steps, python: &Path) {
         && let Some(node) = find(steps, "Chromium", || page::install(workspace, python))
     {
         let mut test = Command::new(node);
-        test.args(["--test", "site/site.test.js"]).env("TIDINGS_SITE", site);
+        test.args(["--test", "site/site.test.js"])
+            .env("TIDINGS_SITE", site);
         steps.run("site in a browser", test.current_dir(workspace.path("web")));
     }
 }

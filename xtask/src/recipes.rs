@@ -112,7 +112,8 @@ fn built_tests(
         let smokes = SideSteps::start(scope, Priority::Normal, |steps| {
             bench_smokes(workspace, &BENCH_SMOKES, steps);
         });
-        let (installing, programs): (Vec<_>, Vec<_>) = programs.into_iter().partition(|it| it.name == INSTALLING);
+        let (installing, programs): (Vec<_>, Vec<_>) =
+            programs.into_iter().partition(|it| it.name == INSTALLING);
         let installations = SideSteps::start(scope, Priority::Normal, |steps| {
             steps.test_programs("installations from git", installing, INSTALLING_LIMIT);
         });

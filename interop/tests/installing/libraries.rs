@@ -21,7 +21,11 @@ fn project(library: &str) -> Result<(TempDir, Readme)> {
 
 fn check_contains(file: &Path, expected: &str) -> Result<()> {
     let text = fs::read_to_string(file)?;
-    ensure!(text.contains(expected), "{} lacks {expected:?}:\n{text}", file.display());
+    ensure!(
+        text.contains(expected),
+        "{} lacks {expected:?}:\n{text}",
+        file.display()
+    );
     Ok(())
 }
 
@@ -31,7 +35,11 @@ fn c_library_is_installed_with_make() -> Result<()> {
     installed_program("/usr/bin/pkg-config")?;
     let (folder, readme) = project("sdk/c")?;
     let home = folder.path();
-    readme.check_output(readme.shell(home, "first.c", "TIDINGS_CC")?.env("HOME", home))?;
+    readme.check_output(
+        readme
+            .shell(home, "first.c", "TIDINGS_CC")?
+            .env("HOME", home),
+    )?;
     let description = home.join(".local/lib/pkgconfig/tidings.pc");
     let paths = format!("prefix={0}/.local\nlibdir={0}/.local/lib\n", home.display());
     check_contains(&description, &paths)?;
@@ -69,14 +77,21 @@ fn typescript_library_is_installed_with_npm() -> Result<()> {
             .env("npm_config_update_notifier", "false"),
     )?;
     let package = folder.path().join("node_modules/tidings");
-    check_contains(&package.join("package.json"), &format!("\"version\": \"{VERSION}\""))?;
+    check_contains(
+        &package.join("package.json"),
+        &format!("\"version\": \"{VERSION}\""),
+    )?;
     check_contains(&package.join("sdk/typescript/dist/index.d.ts"), "Client")
 }
 
 #[test]
 fn go_library_is_fetched_by_its_module_path_and_tag() -> Result<()> {
     let (folder, readme) = project("sdk/go")?;
-    check_go_program(folder.path(), &readme, &format!("require {GO_MODULE} v{VERSION}"))
+    check_go_program(
+        folder.path(),
+        &readme,
+        &format!("require {GO_MODULE} v{VERSION}"),
+    )
 }
 
 /// Before 1.0.0, the module's path was `tidings`. `interop/client-drivers/go` uses that path with a checkout.

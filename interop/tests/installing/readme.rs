@@ -32,7 +32,10 @@ impl Readme {
             Some(content.to_owned())
         };
         let installation = next("sh").context("the README does not begin with the installation")?;
-        ensure!(installation.contains("URL"), "it installs from no git URL: {installation}");
+        ensure!(
+            installation.contains("URL"),
+            "it installs from no git URL: {installation}"
+        );
         Ok(Readme {
             installation: installation.replace("URL", &repository.url),
             program: next("").context("the README has no program")?,
@@ -50,7 +53,10 @@ impl Readme {
         let path = std::env::join_paths(first.into_iter().chain(std::env::split_paths(&others)))?;
         let script = format!("{{\n{}}} >&2\n{}", self.installation, self.commands);
         let mut shell = Command::new("sh");
-        shell.args(["-ec", &script]).current_dir(folder).env("PATH", path);
+        shell
+            .args(["-ec", &script])
+            .current_dir(folder)
+            .env("PATH", path);
         Ok(shell)
     }
 

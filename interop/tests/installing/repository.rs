@@ -14,9 +14,15 @@ pub fn root() -> PathBuf {
 
 /// Runs a command without a time limit, because some of them compile for minutes. Returns its output.
 pub fn run(command: &mut Command) -> Result<String> {
-    let output = command.output().with_context(|| format!("cannot run {command:?}"))?;
+    let output = command
+        .output()
+        .with_context(|| format!("cannot run {command:?}"))?;
     let errors = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{}\n{errors}\nfrom {command:?}", output.status);
+    ensure!(
+        output.status.success(),
+        "{}\n{errors}\nfrom {command:?}",
+        output.status
+    );
     Ok(String::from_utf8(output.stdout)?.trim().to_owned())
 }
 
@@ -28,11 +34,19 @@ pub struct Repository {
 
 impl Repository {
     pub fn create(folder: &Path) -> Result<Repository> {
-        run(Command::new("git").args(["init", "--bare", "--initial-branch=main"]).arg(folder))?;
+        run(Command::new("git")
+            .args(["init", "--bare", "--initial-branch=main"])
+            .arg(folder))?;
         let git = |arguments: &str| {
             run(Command::new("git")
                 .args(["-c", "user.name=test", "-c", "user.email=test@example.com"])
-                .args(["-c", "core.compression=0", "-c", "gc.auto=0", "--work-tree=."])
+                .args([
+                    "-c",
+                    "core.compression=0",
+                    "-c",
+                    "gc.auto=0",
+                    "--work-tree=.",
+                ])
                 .args(arguments.split(' '))
                 .env("GIT_DIR", folder)
                 .env("GIT_CONFIG_GLOBAL", "/dev/null")

@@ -36,13 +36,19 @@ impl Installation {
         let repository = Repository::create(&folder.join("tidings"))?;
         fs::write(folder.join("wrapper"), WRAPPER)?;
         fs::set_permissions(folder.join("wrapper"), Permissions::from_mode(0o755))?;
-        Ok(Installation { workspace, folder, repository })
+        Ok(Installation {
+            workspace,
+            folder,
+            repository,
+        })
     }
 
     /// Runs commands in the user's folder, with the lowest priority. Cargo puts what it builds into `target` there.
     fn run(&self, home: &Path, commands: &str) -> Result<String> {
         let mut shell = Command::new("nice");
-        shell.args(["-n", "19", "sh", "-ec", commands]).current_dir(home);
+        shell
+            .args(["-n", "19", "sh", "-ec", commands])
+            .current_dir(home);
         // These are the variables that would make cargo compile the libraries again.
         for (removed, _) in self.workspace.cargo([""]).get_envs() {
             shell.env_remove(removed);
@@ -61,7 +67,9 @@ fn program_is_installed_with_cargo_and_knows_its_commit() -> Result<()> {
     let (home, installation) = (tempfile::tempdir()?, Installation::new("program")?);
     let Repository { url, commit } = &installation.repository;
     let page = fs::read_to_string(root().join("docs/operating/installing.md"))?;
-    let command = page.lines().find(|it| it.starts_with("cargo install ") && it.contains("--git URL"));
+    let command = page
+        .lines()
+        .find(|it| it.starts_with("cargo install ") && it.contains("--git URL"));
     let command = command.context("the page does not install from git")?;
     let command = command.replace("--git URL", &format!("--debug --git {url}"));
     installation.run(home.path(), &command)?;
@@ -69,14 +77,21 @@ fn program_is_installed_with_cargo_and_knows_its_commit() -> Result<()> {
     let address = unused_address(unused_ip())?.to_string();
     let tidings = |arguments: &str| {
         let mut command = Command::new(home.path().join("bin/tidings"));
-        command.args(arguments.split(' ')).current_dir(home.path()).env("TIDINGS_ADDR", &address);
+        command
+            .args(arguments.split(' '))
+            .current_dir(home.path())
+            .env("TIDINGS_ADDR", &address);
         command
     };
     let commit = &commit[..12];
-    assert_eq!(run(&mut tidings("--version"))?, format!("tidings {VERSION} ({commit})"));
+    assert_eq!(
+        run(&mut tidings("--version"))?,
+        format!("tidings {VERSION} ({commit})")
+    );
     let agent = format!("agent --http {address} --data-dir data --gossip off --serf-rpc off");
     let agent = Script::start(&mut tidings(&agent))?;
-    run(&mut tidings("publish Deploy Started --key web --retry 120")).with_context(|| agent.errors())?;
+    run(&mut tidings("publish Deploy Started --key web --retry 120"))
+        .with_context(|| agent.errors())?;
     let event: Value = serde_json::from_str(&run(&mut tidings("history Deploy --output json"))?)?;
     assert_eq!(event["Key"], "web");
     let status: Value = serde_json::from_str(&run(&mut tidings("status --output json"))?)?;
@@ -91,14 +106,23 @@ fn rust_library_is_installed_with_cargo() -> Result<()> {
     let readme = Readme::read("crates/http/client", &installation.repository)?;
     let project = home.path().join("first");
     fs::create_dir(home.path().join(".cargo"))?;
-    fs::write(home.path().join(".cargo/config.toml"), profile_of_libraries()?)?;
+    fs::write(
+        home.path().join(".cargo/config.toml"),
+        profile_of_libraries()?,
+    )?;
     // With our lock file, the project gets the versions of the libraries that are compiled already.
     let lock_file = root().join("Cargo.lock");
     let with_lock_file = format!("cd first\ncp '{}' .\n", lock_file.display());
-    installation.run(home.path(), &readme.installation.replace("cd first\n", &with_lock_file))?;
+    installation.run(
+        home.path(),
+        &readme.installation.replace("cd first\n", &with_lock_file),
+    )?;
     fs::write(project.join("src/main.rs"), &readme.program)?;
     // `cargo run` would run the program with the lowest priority too.
-    installation.run(&project, &readme.commands.replace("cargo run", "cargo build"))?;
+    installation.run(
+        &project,
+        &readme.commands.replace("cargo run", "cargo build"),
+    )?;
     readme.check_output(&mut Command::new(project.join("target/debug/first")))
 }
 
@@ -106,7 +130,9 @@ fn rust_library_is_installed_with_cargo() -> Result<()> {
 fn profile_of_libraries() -> Result<String> {
     let manifest: toml::Table = fs::read_to_string(root().join("Cargo.toml"))?.parse()?;
     let mut profile = manifest["profile"]["dev"].clone();
-    let packages = profile["package"].as_table_mut().context("the profile names no packages")?;
+    let packages = profile["package"]
+        .as_table_mut()
+        .context("the profile names no packages")?;
     packages.retain(|name, _| !name.starts_with("tidings-"));
     Ok(format!("profile.dev = {profile}\n"))
 }

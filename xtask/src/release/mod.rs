@@ -63,7 +63,10 @@ Check that {CHANGELOG} lists the changes of {version}, and run `cargo xtask test
 /// Returns the changed files. It writes none of them until it has the new text of all.
 fn prepare(root: &Path, new: Version, today: &str) -> Result<Vec<&'static str>> {
     let current = current_version(root)?;
-    ensure!(new > current, "the version must be higher than the current one, {current}");
+    ensure!(
+        new > current,
+        "the version must be higher than the current one, {current}"
+    );
     let major_suffix = format!("/v{}\n", new.major());
     ensure!(
         new.major() < 2 || read(root, "sdk/go/go.mod")?.contains(&major_suffix),
@@ -84,7 +87,11 @@ fn prepare(root: &Path, new: Version, today: &str) -> Result<Vec<&'static str>> 
         texts.insert(file, update_lock_file(&read(root, file)?, current, new));
     }
     let changelog = read(root, CHANGELOG)?;
-    ensure!(changelog.contains(UNRELEASED), "{CHANGELOG} has no heading {:?}", UNRELEASED.trim());
+    ensure!(
+        changelog.contains(UNRELEASED),
+        "{CHANGELOG} has no heading {:?}",
+        UNRELEASED.trim()
+    );
     let headings = format!("{UNRELEASED}\n## {new} - {today}\n");
     texts.insert(CHANGELOG, changelog.replacen(UNRELEASED, &headings, 1));
 
@@ -102,7 +109,9 @@ fn current_version(root: &Path) -> Result<Version> {
 fn find_versions(text: &str, (file, before): Place) -> Result<Vec<(Range<usize>, Version)>> {
     let found = text.match_indices(before).filter_map(|(at, _)| {
         let start = at + before.len();
-        let word = text[start..].split(|c: char| !c.is_ascii_digit() && c != '.').next()?;
+        let word = text[start..]
+            .split(|c: char| !c.is_ascii_digit() && c != '.')
+            .next()?;
         let word = word.trim_end_matches('.');
         Some((start..start + word.len(), word.parse().ok()?))
     });

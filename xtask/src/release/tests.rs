@@ -23,7 +23,9 @@ fn copy_of_repository() -> TempDir {
 
 /// A version that is higher than the current one, and has the same major version.
 fn later_version() -> Version {
-    format!("{}.999.0", env!("CARGO_PKG_VERSION_MAJOR")).parse().unwrap()
+    format!("{}.999.0", env!("CARGO_PKG_VERSION_MAJOR"))
+        .parse()
+        .unwrap()
 }
 
 fn assert_version_everywhere(root: &Path, expected: Version) {
@@ -76,7 +78,9 @@ fn rejected_release_changes_no_file() {
     assert!(error_of(&current.to_string()).contains("must be higher"));
     assert!(error_of("99.0.0").contains("append /v99 to it"));
 
-    let changelog = read(copy.path(), CHANGELOG).unwrap().replace(UNRELEASED, "\n");
+    let changelog = read(copy.path(), CHANGELOG)
+        .unwrap()
+        .replace(UNRELEASED, "\n");
     fs::write(copy.path().join(CHANGELOG), changelog).unwrap();
     assert!(error_of(&later_version().to_string()).contains("has no heading"));
     assert_version_everywhere(copy.path(), current);

@@ -47,7 +47,16 @@ mod tests {
 
     #[test]
     fn only_three_plain_numbers_are_a_version() {
-        for text in ["", "1.2", "1.2.3.4", "v1.2.3", "1.02.3", "1.2.3-rc1", "1.x.2.3", "+1.2.3"] {
+        for text in [
+            "",
+            "1.2",
+            "1.2.3.4",
+            "v1.2.3",
+            "1.02.3",
+            "1.2.3-rc1",
+            "1.x.2.3",
+            "+1.2.3",
+        ] {
             assert!(text.parse::<Version>().is_err(), "{text}");
         }
     }

@@ -20,7 +20,8 @@ pub fn add_from_repository(repository: &Path, site: &Path, path: &Path) -> Resul
     let body = if source.is_dir() {
         list_folder(repository, site, path)?
     } else {
-        let bytes = fs::read(&source).with_context(|| format!("cannot read {}", source.display()))?;
+        let bytes =
+            fs::read(&source).with_context(|| format!("cannot read {}", source.display()))?;
         match std::str::from_utf8(&bytes) {
             Ok(text) if path.extension().is_none_or(|it| it != "svg") => escape(text),
             _ => return write(&site.join(path), bytes).map(|()| ""),
@@ -67,5 +68,7 @@ fn list_folder(repository: &Path, site: &Path, folder: &Path) -> Result<String> 
 }
 
 fn escape(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('"', "&quot;")
+    text.replace('&', "&amp;")
+        .replace('<', "&lt;")
+        .replace('"', "&quot;")
 }

@@ -16,7 +16,11 @@ type Pages = BTreeMap<PathBuf, String>;
 pub fn complete_and_check(repository: &Path, site: &Path) -> Result<()> {
     let mut pages = Pages::new();
     read_pages(site, Path::new(""), &mut pages)?;
-    let links = Links { repository, site, pages: &pages };
+    let links = Links {
+        repository,
+        site,
+        pages: &pages,
+    };
     let mut problems = Vec::new();
     for (page, html) in &pages {
         // A `<` in text is escaped, so each part begins with a tag.
@@ -28,7 +32,11 @@ pub fn complete_and_check(repository: &Path, site: &Path) -> Result<()> {
         });
         write(&site.join(page), parts.collect::<Vec<_>>().join("<"))?;
     }
-    ensure!(problems.is_empty(), "the site has broken links:\n{}", problems.join("\n"));
+    ensure!(
+        problems.is_empty(),
+        "the site has broken links:\n{}",
+        problems.join("\n")
+    );
     Ok(())
 }
 
@@ -131,7 +139,10 @@ mod tests {
         let others = r#"<a href="../other.html#title"><a href="https://a.example/"> href="text""#;
         let site = complete(&format!(r#"<a href="../deploy/">{others}"#)).unwrap();
         let read = |file| fs::read_to_string(site.path().join(file)).unwrap();
-        assert_eq!(read("docs/page.html"), format!(r#"<a href="../deploy.source.html">{others}"#));
+        assert_eq!(
+            read("docs/page.html"),
+            format!(r#"<a href="../deploy.source.html">{others}"#)
+        );
         assert!(read("deploy.source.html").contains(r#"href="deploy/a.toml.source.html""#));
         assert!(read("deploy/a.toml.source.html").contains("a = '&lt;b>'"));
     }
@@ -142,10 +153,16 @@ mod tests {
             (r#"<a href="../other.html#tit">"#, "no such heading"),
             (r##"<a href="#title">"##, "no such heading"),
             (r#"<img src="missing.png">"#, "no such file"),
-            (r#"<a href="../NOTES.html">"#, "add NOTES.md to docs/SUMMARY.md"),
+            (
+                r#"<a href="../NOTES.html">"#,
+                "add NOTES.md to docs/SUMMARY.md",
+            ),
             (r#"<a href="../../other.html">"#, "out of the repository"),
             (r#"<script src="https://a.example/a.js">"#, "another host"),
-            (r#"<link rel="stylesheet" href="//a.example/a.css">"#, "another host"),
+            (
+                r#"<link rel="stylesheet" href="//a.example/a.css">"#,
+                "another host",
+            ),
         ] {
             let error = complete(html).unwrap_err().to_string();
             assert!(error.contains(problem), "{html}: {error}");

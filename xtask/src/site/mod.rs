@@ -32,11 +32,20 @@ pub fn build(workspace: &Workspace) -> Result<PathBuf> {
     collect_book(workspace.root(), &book)?;
     let mut command = Command::new(mdbook);
     command.arg("build").arg(&book).arg("--dest-dir").arg(&site);
-    command.env("MDBOOK_BOOK__TITLE", concat!("tidings ", env!("CARGO_PKG_VERSION")));
-    let built = command.env("MDBOOK_LOG", "warn").output().context("cannot run mdbook")?;
+    command.env(
+        "MDBOOK_BOOK__TITLE",
+        concat!("tidings ", env!("CARGO_PKG_VERSION")),
+    );
+    let built = command
+        .env("MDBOOK_LOG", "warn")
+        .output()
+        .context("cannot run mdbook")?;
     // It only warns about text that it drops, such as a `<NAME>` outside of backticks.
     let warnings = String::from_utf8_lossy(&built.stderr);
-    ensure!(built.status.success() && warnings.is_empty(), "mdbook has found problems:\n{warnings}");
+    ensure!(
+        built.status.success() && warnings.is_empty(),
+        "mdbook has found problems:\n{warnings}"
+    );
     write(&site.join("index.html"), INDEX)?;
     links::complete_and_check(workspace.root(), &site)?;
     Ok(site)
@@ -51,7 +60,11 @@ fn collect_book(repository: &Path, book: &Path) -> Result<()> {
     // Its paths begin in `docs`, and mdBook's begin in the root of the repository.
     let summary = summary.replace("](", "](docs/").replace("](docs/../", "](");
     let summary = format!("{summary}\n---\n\n[Table of contents]({SUMMARY})\n");
-    for page in summary.split("](").skip(1).filter_map(|it| it.split(')').next()) {
+    for page in summary
+        .split("](")
+        .skip(1)
+        .filter_map(|it| it.split(')').next())
+    {
         let text = fs::read(repository.join(page));
         let text = text.with_context(|| format!("cannot read {page}, which {SUMMARY} lists"))?;
         write(&book.join("src").join(page), text)?;
@@ -59,5 +72,8 @@ fn collect_book(repository: &Path, book: &Path) -> Result<()> {
     write(&book.join("src/SUMMARY.md"), summary)?;
     write(&book.join("book.toml"), include_str!("book.toml"))?;
     write(&book.join("site.css"), include_str!("site.css"))?;
-    write(&book.join("theme/favicon.svg"), fs::read(repository.join(ICON))?)
+    write(
+        &book.join("theme/favicon.svg"),
+        fs::read(repository.join(ICON))?,
+    )
 }

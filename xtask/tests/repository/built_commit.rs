@@ -92,7 +92,10 @@ fn worktree_has_its_own_commit_and_ignores_other_branches() -> Result<()> {
     for script in ["true", COMMIT] {
         check_after(&worktree, script)?;
         shell(&main, COMMIT)?;
-        assert!(!build(&worktree)?.1, "a commit on another branch caused a build");
+        assert!(
+            !build(&worktree)?.1,
+            "a commit on another branch caused a build"
+        );
     }
     Ok(())
 }
@@ -103,7 +106,10 @@ fn worktree_has_its_own_commit_and_ignores_other_branches() -> Result<()> {
 fn archive_has_its_commit_and_a_plain_copy_has_none() -> Result<()> {
     let (_folder, outer) = repository()?;
     let (archived, _) = shell(&outer, "git rev-parse --short=12 HEAD")?;
-    shell(&outer, "git archive --prefix=archive/ HEAD | tar -x; mkdir copy; cp -R crates copy")?;
+    shell(
+        &outer,
+        "git archive --prefix=archive/ HEAD | tar -x; mkdir copy; cp -R crates copy",
+    )?;
     shell(&outer, COMMIT)?;
     for (sources, commit) in [("archive", archived), ("copy", String::new())] {
         assert_eq!(build(&outer.join(sources))?, (commit.clone(), true));
