@@ -6,7 +6,7 @@ use tidings_encoding::Timestamp;
 
 use crate::object::{ObjectHistory, ObjectId, Record};
 
-/// How the target of an edge affects its origin. `docs/concepts/causes.md` describes each.
+/// How the target of an edge affects its origin. `docs/reference/details/causes.md` describes each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[allow(missing_docs, reason = "the API's type `PathRelation` describes them")]
 pub enum Relation {

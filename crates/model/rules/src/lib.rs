@@ -10,7 +10,7 @@
 //! source: a program creates its first `Rules` from [`RuleFiles`], and passes them to everything that needs them.
 //!
 //! A rule is a tree of parts (`part`), which `rule_parser` builds and `scope` applies to an event. Its leaves are
-//! expressions (`cel/`), as `docs/reference/severity.md` teaches them. The built-in rules and the `released`
+//! expressions (`cel/`), as `docs/reference/details/rules.md` teaches them. The built-in rules and the `released`
 //! syntax have paths instead (`field_path`). Both read payloads as text, and decode only the values that they name.
 //!
 //! A built-in file can have two further lists, on which no search index depends. `rollouts` marks the events that begin

@@ -12,7 +12,7 @@ fn described(rule: &Value, payload: Value) -> Description {
 
 #[test]
 fn documented_rules_have_their_results() {
-    let page = include_str!("../../../../../docs/reference/severity.md");
+    let page = include_str!("../../../../../docs/reference/details/rules.md");
     let blocks = page.split("```json").skip(1);
     let blocks = blocks.map(|it| serde_json::from_str(it.split("```").next().unwrap()).unwrap());
     let [sentences, states]: [Value; 2] = blocks.collect::<Vec<Value>>().try_into().unwrap();
