@@ -1,6 +1,7 @@
-//! Checks of the documentation: tests of the guarantees, links, limits, and the reasons for dependencies.
+//! Checks of the documentation: tests of the guarantees, links, limits, quoted messages, and the reasons for dependencies.
 
 mod limits;
+mod messages;
 
 use std::collections::BTreeSet;
 use std::fs;
