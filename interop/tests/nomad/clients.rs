@@ -223,7 +223,7 @@ fn accept_messages(mut socket: &TcpStream, texts: &mpsc::Sender<String>) -> Resu
 fn nomad_deployments_are_posted_as_slack_messages() -> Result<()> {
     let followed = FollowedNomad::start()?;
     let (url, texts) = slack_webhook()?;
-    // The command in docs/tutorials/nomad.md, with `--from beginning`, since the events are already recorded.
+    // The command in docs/guides/nomad.md, with `--from beginning`, since the events are already recorded.
     let added = Command::new(tidings()?)
         .args([
             "webhook", "add", &url, "--name", "deploys", "--format", "slack",

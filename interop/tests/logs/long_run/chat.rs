@@ -1,4 +1,4 @@
-//! The chat that gets deployments through the webhook of `docs/tutorials/nomad.md`.
+//! The chat that gets deployments through the webhook of `docs/guides/nomad.md`.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -8,7 +8,7 @@ use tidings_interop::{Agent, process, tidings};
 
 use super::endpoint::Endpoint;
 
-const DOCUMENT: &str = include_str!("../../../../docs/tutorials/nomad.md");
+const DOCUMENT: &str = include_str!("../../../../docs/guides/nomad.md");
 /// The statuses of a deployment that has not ended.
 const UNFINISHED: [&str; 3] = ["initializing", "pending", "running"];
 

@@ -108,7 +108,7 @@ impl Workload {
         Ok(())
     }
 
-    /// Sets the policy `follow` to that of `docs/tutorials/nomad.md`, with one exception.
+    /// Sets the policy `follow` to that of `docs/guides/nomad.md`, with one exception.
     pub fn set_follower_policy(&self, denied: Denied<'_>) -> Result<()> {
         let jobs = "namespace \"*\" {\n capabilities = [\"list-jobs\", \"read-job\"]\n}\n";
         let nodes = "node {\n policy = \"read\"\n}\n";
