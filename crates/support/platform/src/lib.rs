@@ -12,6 +12,7 @@
 //! ulid, random      the system's randomness        a sequence determined by a seed
 //! BusyPoll          polls briefly before sleeping  only waits
 //! DedicatedRuntime  a tokio runtime of its own     the runtime of the simulation
+//! Priority::Idle    a thread that gets idle time   the calling thread
 //! ```
 //!
 //! Normally everything here re-exports an item of `std` or tokio, or wraps a few calls. Only `sim/`
@@ -34,6 +35,7 @@ mod dedicated_runtime;
 pub mod fs;
 #[cfg(not(feature = "simulated"))]
 pub mod net;
+mod priority;
 #[cfg(not(feature = "simulated"))]
 mod real;
 #[cfg(feature = "simulated")]
@@ -43,6 +45,7 @@ pub mod simulated;
 pub use busy_poll::BusyPoll;
 #[cfg(not(feature = "simulated"))]
 pub use dedicated_runtime::DedicatedRuntime;
+pub use priority::Priority;
 #[cfg(not(feature = "simulated"))]
 pub use real::{
     Instant, process_id, random, simulated_flush_delay, spawn_blocking, spawn_blocking_future,
