@@ -22,7 +22,7 @@ use crate::history::settling::{Metrics, await_idle, await_progress};
 use crate::median::median;
 use crate::page::count;
 
-const EVENT_BYTES: Bound = Bound::AtMost(160.0);
+const EVENT_BYTES: Bound = Bound::AtMost(150.0);
 /// The rate of a replay, relative to that of plain segments.
 const COMPRESSED_REPLAY: Bound = Bound::AtLeast(0.6);
 const ARCHIVED_REPLAY: Bound = Bound::AtLeast(0.4);
