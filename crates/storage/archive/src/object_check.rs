@@ -4,43 +4,59 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ring::digest::{Context, SHA256};
-use tidings_encoding::{DigestFilter, FrameView, Index, Timestamp};
-use tidings_store::{CompressedSegment, SectionId, SegmentDigest, SegmentError};
+use tidings_encoding::{FrameView, Index, Timestamp};
+use tidings_platform::Priority;
+use tidings_store::{CompressedSegment, SectionId, SegmentDigest, SegmentError, Verification};
 use tidings_timeline::TimelineId;
 
 use crate::digest::DigestPrefix;
 use crate::segment::ArchivedSegment;
 
-/// Lines that one step hashes and parses, which takes a few milliseconds.
-const STEP_BYTES: usize = 512 << 10;
+/// Compressed bytes that one step checks, which takes a few milliseconds.
+const STEP_BYTES: u64 = 128 << 10;
 
-/// Checks an object step by step, so that the caller can pause in between.
+/// Checks an object step by step, and decompresses it once for that.
 pub struct ObjectCheck {
     timeline: TimelineId,
     object: Bytes,
     segment: CompressedSegment,
+    priority: Priority,
+    verification: Verification,
+    lines: LinesSummary,
+}
+
+/// What the catalog records about the lines before the frame `next`.
+#[derive(Clone)]
+struct LinesSummary {
     next: Index,
-    lines: Context,
+    hash: Context,
     earliest_event: Timestamp,
     latest_event: Timestamp,
 }
 
 impl ObjectCheck {
-    /// Verifies all checksums of an object in the folder of `timeline`.
+    /// Verifies the table and the sections of an object in the folder of `timeline`.
     ///
     /// # Errors
     /// [`SegmentError::Damaged`].
-    pub fn start(timeline: TimelineId, object: Bytes) -> Result<ObjectCheck, SegmentError> {
+    pub fn start(
+        timeline: TimelineId,
+        object: Bytes,
+        priority: Priority,
+    ) -> Result<ObjectCheck, SegmentError> {
         let segment = CompressedSegment::open(Arc::new(object.clone()), Arc::default())?;
-        segment.verify(false, &mut |_| {})?;
         Ok(ObjectCheck {
             timeline,
             object,
-            next: segment.digest().first,
+            priority,
+            verification: Verification::begin(&segment, false)?,
+            lines: LinesSummary {
+                next: segment.digest().first,
+                hash: Context::new(&SHA256),
+                earliest_event: Timestamp::MAX,
+                latest_event: Timestamp::MIN,
+            },
             segment,
-            lines: Context::new(&SHA256),
-            earliest_event: Timestamp::MAX,
-            latest_event: Timestamp::MIN,
         })
     }
 
@@ -50,44 +66,28 @@ impl ObjectCheck {
         self.segment.digest()
     }
 
-    /// Reads further lines. Returns the result after the last one.
+    /// Checks further blocks. Returns the result after the last one.
     ///
     /// # Errors
-    /// [`SegmentError::Damaged`] if a line is not the next frame.
+    /// [`SegmentError::Damaged`] if a checksum does not match, or a line is not the next frame.
     pub fn step(&mut self) -> Result<Option<ArchivedSegment>, SegmentError> {
-        if self.next >= self.digest().next() {
-            return Ok(Some(self.result()));
-        }
-        let damaged = |frame: Index| SegmentError::Damaged {
-            offset: 0,
-            what: format!("frame {frame} is missing or invalid"),
-        };
-        let read = self.segment.read(self.next, STEP_BYTES, &DigestFilter::All);
-        let lines = read?.bytes;
-        if lines.is_empty() {
-            return Err(damaged(self.next));
-        }
-        self.lines.update(&lines);
-        let mut start = 0;
-        for newline in memchr::memchr_iter(b'\n', &lines) {
-            let frame = FrameView::parse_stored(&lines[start..=newline]).ok();
-            let frame = frame.filter(|frame| frame.index() == self.next);
-            for event in frame.ok_or_else(|| damaged(self.next))?.events() {
-                self.earliest_event = self.earliest_event.min(event.time());
-                self.latest_event = self.latest_event.max(event.time());
+        let (priority, mut summary) = (self.priority, Ok(self.lines.clone()));
+        let add = &mut |lines: Bytes| {
+            if let Ok(before) = &summary {
+                let before = before.clone();
+                summary = priority.compute(lines.len(), move || before.with(&lines));
             }
-            (start, self.next) = (newline + 1, self.next.next());
-        }
-        match start == lines.len() {
-            true => Ok(None),
-            false => Err(damaged(self.next)),
-        }
+        };
+        let continues = (self.verification).step(&self.segment, STEP_BYTES, priority, add)?;
+        self.lines = summary?;
+        Ok((!continues).then(|| self.result()))
     }
 
     fn result(&self) -> ArchivedSegment {
         let digest = self.digest();
         let search_index = self.segment.section(SectionId::SEARCH_INDEX);
         let search_index = search_index.unwrap_or_default();
+        let object = self.object.clone();
         ArchivedSegment {
             timeline: self.timeline,
             first: digest.first,
@@ -96,13 +96,36 @@ impl ObjectCheck {
             object_bytes: self.object.len() as u64,
             first_time: digest.first_time,
             last_time: digest.last_time,
-            earliest_event: self.earliest_event,
-            latest_event: self.latest_event,
-            digest: DigestPrefix::finish(self.lines.clone()),
-            tag: DigestPrefix::of(&self.object),
+            earliest_event: self.lines.earliest_event,
+            latest_event: self.lines.latest_event,
+            digest: DigestPrefix::finish(self.lines.hash.clone()),
+            tag: (self.priority).compute(object.len(), move || DigestPrefix::of(&object)),
             search_index_offset: search_index.start,
             search_index_bytes: search_index.end - search_index.start,
         }
+    }
+}
+
+impl LinesSummary {
+    /// The summary with these further lines.
+    fn with(&self, lines: &[u8]) -> Result<LinesSummary, SegmentError> {
+        let mut summary = self.clone();
+        summary.hash.update(lines);
+        let mut start = 0;
+        for newline in memchr::memchr_iter(b'\n', lines) {
+            let next = summary.next;
+            let frame = FrameView::parse_stored(&lines[start..=newline]).ok();
+            let Some(frame) = frame.filter(|frame| frame.index() == next) else {
+                let what = format!("frame {next} is missing or invalid");
+                return Err(SegmentError::Damaged { offset: 0, what });
+            };
+            for event in frame.events() {
+                summary.earliest_event = summary.earliest_event.min(event.time());
+                summary.latest_event = summary.latest_event.max(event.time());
+            }
+            (start, summary.next) = (newline + 1, next.next());
+        }
+        Ok(summary)
     }
 }
 
@@ -112,7 +135,7 @@ impl ArchivedSegment {
     /// # Errors
     /// [`SegmentError::Damaged`].
     pub fn describe(timeline: TimelineId, object: &Bytes) -> Result<ArchivedSegment, SegmentError> {
-        let mut check = ObjectCheck::start(timeline, object.clone())?;
+        let mut check = ObjectCheck::start(timeline, object.clone(), Priority::Normal)?;
         loop {
             if let Some(segment) = check.step()? {
                 return Ok(segment);

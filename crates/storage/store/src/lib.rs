@@ -56,7 +56,7 @@ mod stored_state;
 mod verify;
 
 pub use self::compressed::{
-    ByteSource, CompressedSegment, FileSource, SectionId, SegmentCache, SegmentError,
+    ByteSource, CompressedSegment, FileSource, SectionId, SegmentCache, SegmentError, Verification,
     compress_lines,
 };
 pub use self::data_dir::DataDir;

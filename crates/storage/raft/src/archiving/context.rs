@@ -29,7 +29,10 @@ use crate::{
     proposing::queue::Queue,
     released::{ClusterSupport, data_format::exclude_versions_without_archive},
     retention_policy::{RetentionCoordinator, Setting},
-    storage::machine::{Machine, MachineShared},
+    storage::{
+        compressions::Compressions,
+        machine::{Machine, MachineShared},
+    },
 };
 
 /// A bucket is the timeline's archive if it has the oldest object, or one of this many newest objects or manifests.
@@ -45,6 +48,7 @@ pub(crate) struct ArchiveContext {
     pub clock: Clock,
     pub has_peers: bool,
     pub config: Option<ArchiveConfig>,
+    pub compressions: Arc<Compressions>,
     pub retention: Arc<RetentionCoordinator>,
     /// See [`ReplicaConfig::detach_archive`](crate::ReplicaConfig::detach_archive).
     pub detach: Option<String>,
@@ -107,8 +111,7 @@ impl ArchiveContext {
 
     /// Whether the disk is close to the point at which publishers are rejected.
     pub(super) fn is_disk_short(&self) -> bool {
-        let space = &self.machine.space;
-        space.free() < space.reserve().saturating_mul(2)
+        self.machine.space.is_short()
     }
 
     /// Gives the data directory the format that earlier versions reject, once the timeline has an archive.

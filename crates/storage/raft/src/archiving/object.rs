@@ -16,20 +16,12 @@ use super::{
     context::{ArchiveContext, blocking, check_bucket, request},
     error::ArchiveError,
 };
+use crate::storage::compressions::Pace;
 
 /// How long an upload waits for the segment's search index. Questions must read all of an object without one.
 const SEARCH_INDEX_WAIT_MAX: Duration = Duration::from_secs(300);
 /// How often it asks for the index meanwhile.
 const SEARCH_INDEX_INTERVAL: Duration = Duration::from_millis(100);
-
-/// How much of a processor the compression and the check of an object may use.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Pace {
-    /// Pauses as long as it works, so that publishers keep most of the CPU and the disk.
-    Half,
-    /// No pauses and a faster compression, to catch up.
-    Full,
-}
 
 /// The checked bytes of an object.
 pub(super) struct SegmentObject {
@@ -52,13 +44,14 @@ impl SegmentObject {
             _ => None,
         };
         let files = context.machine.history.lock().reader();
-        let first = local.first;
-        let mut export = blocking(move || files.export_segment(first)).await??;
-        if pace == Pace::Full {
+        let (first, compressions) = (local.first, Arc::clone(&context.compressions));
+        let mut export = blocking(move || compressions.export(&files, first)).await??;
+        export.set_priority(pace.priority);
+        if pace.is_fast {
             export.prefer_speed();
         }
         let expected = export.digest();
-        let compressed = run_steps(pace, (export, Vec::new()), |(export, bytes)| {
+        let compressed = run_steps((export, Vec::new()), |(export, bytes)| {
             Ok::<_, StoreError>((!export.step(bytes)?).then_some(()))
         });
         let ((export, mut bytes), compressed) = compressed.await?;
@@ -104,7 +97,7 @@ impl SegmentObject {
             compress_lines(&lines, first_time, last_time, section.as_slice())
         });
         let bytes = Bytes::from(bytes.await?.map_err(invalid)?);
-        let segment = check(timeline, bytes.clone(), None, Pace::Half).await?;
+        let segment = check(timeline, bytes.clone(), None, Pace::IDLE).await?;
         Ok(SegmentObject {
             segment: segment.map_err(invalid)?,
             erasure_version,
@@ -209,7 +202,7 @@ pub(super) async fn repair_object(
         return Err(ArchiveError::Interrupted);
     }
     let object = config.bucket.address_of(&archived.object_name());
-    for pace in [Pace::Half, Pace::Full] {
+    for pace in [Pace::IDLE, Pace::FASTEST] {
         let copy = SegmentObject::encode(context, timeline, archived.segment(), pace).await;
         if let Some(copy) = copy.ok().filter(|copy| copy.segment == archived) {
             copy.upload(config).await?;
@@ -261,7 +254,7 @@ async fn check(
     expected: Option<SegmentDigest>,
     pace: Pace,
 ) -> Result<Result<ArchivedSegment, SegmentError>, ArchiveError> {
-    let check = match blocking(move || ObjectCheck::start(timeline, bytes)).await? {
+    let check = match blocking(move || ObjectCheck::start(timeline, bytes, pace.priority)).await? {
         Ok(check) if expected.is_none_or(|expected| expected == check.digest()) => check,
         Ok(_) => {
             let what = "it describes other lines than the segment has".to_owned();
@@ -269,12 +262,11 @@ async fn check(
         }
         Err(error) => return Ok(Err(error)),
     };
-    Ok(run_steps(pace, check, ObjectCheck::step).await?.1)
+    Ok(run_steps(check, ObjectCheck::step).await?.1)
 }
 
 /// Calls `step` on threads that may block, until it returns a value or an error.
 async fn run_steps<S, T, E>(
-    pace: Pace,
     mut state: S,
     step: fn(&mut S) -> Result<Option<T>, E>,
 ) -> Result<(S, Result<T, E>), ArchiveError>
@@ -284,15 +276,11 @@ where
     E: Send + 'static,
 {
     loop {
-        let started = Instant::now();
         let stepped = blocking(move || (step(&mut state), state));
         let (result, continued) = stepped.await?;
         state = continued;
         if let Some(result) = result.transpose() {
             return Ok((state, result));
-        }
-        if pace == Pace::Half {
-            time::sleep(started.elapsed()).await;
         }
     }
 }

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use openraft::async_runtime::WatchReceiver;
 use tidings_archive::{ArchiveConfig, ArchivedSegment, Catalog};
 use tidings_encoding::Index;
+use tidings_platform::Priority;
 use tidings_store::StoreError;
 use tidings_timeline::{Capability, HistoryReader, Segment, TimelineId};
 use tokio::time;
@@ -13,13 +14,15 @@ use super::{
     cleaner::delete_unrecorded,
     context::{ArchiveContext, check_bucket},
     error::ArchiveError,
-    object::{Pace, SegmentObject, list_objects_of, upload_manifest},
+    object::{SegmentObject, list_objects_of, upload_manifest},
     progress::{Step, Task},
 };
-use crate::error::error_chain;
+use crate::{error::error_chain, storage::compressions::Pace};
 
-/// With more waiting segments than this, the uploader makes no pauses.
-const PACED_BACKLOG_MAX: usize = 8;
+/// With more waiting segments than this, idle time is not enough, and the uploader competes with publishers.
+const IDLE_BACKLOG_MAX: usize = 2;
+/// With more than this, it also uses the fast level of compression.
+const SMALL_OBJECTS_BACKLOG_MAX: usize = 8;
 
 pub(super) struct Uploader<'a> {
     context: &'a ArchiveContext,
@@ -76,15 +79,23 @@ impl<'a> Uploader<'a> {
             return Err(ArchiveError::MissingSegment { frame });
         }
         catalog.check_room(1)?;
-        let pace = match backlog.len() > PACED_BACKLOG_MAX || context.is_disk_short() {
-            true => Pace::Full,
-            false => Pace::Half,
+        let pace = if backlog.len() > SMALL_OBJECTS_BACKLOG_MAX || context.is_disk_short() {
+            Pace::FASTEST
+        } else if backlog.len() > IDLE_BACKLOG_MAX {
+            Pace {
+                priority: Priority::Normal,
+                is_fast: false,
+            }
+        } else {
+            Pace::IDLE
         };
         let object = match self.pending.take() {
             Some(object) if object.segment.first == local.first && self.is_current(&object) => {
                 object
             }
             _ => {
+                let files = context.machine.history.lock().reader();
+                context.compressions.prepare(files, local, pace).await;
                 let encoded = SegmentObject::encode(context, timeline, local, pace).await;
                 encoded.inspect_err(|error| self.stop_on_damage(error))?
             }

@@ -55,6 +55,11 @@ impl DiskSpace {
         self.reserve
     }
 
+    /// Whether the disk is close to the point at which publishers are rejected.
+    pub fn is_short(&self) -> bool {
+        self.free() < self.reserve.saturating_mul(2)
+    }
+
     /// Whether less space is free than reserved.
     pub fn is_below_reserve(&self) -> bool {
         self.free() < self.reserve

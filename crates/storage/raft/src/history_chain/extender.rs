@@ -2,10 +2,11 @@ use std::{sync::Arc, time::Duration};
 
 use openraft::Raft;
 use tidings_encoding::Index;
+use tidings_platform::Priority;
 use tidings_timeline::{
     Erasures, HistoryError, HistoryReader, Outcome, SegmentHasher, StateView, chain_end,
 };
-use tokio::time::{self, Instant, MissedTickBehavior};
+use tokio::time::{self, MissedTickBehavior};
 
 use super::{SegmentDigest, extend, has_frame_chain};
 use crate::{
@@ -18,7 +19,7 @@ use crate::{
 
 /// How often to look for a newly sealed segment.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Bytes that are hashed without a pause, which takes a few milliseconds.
+/// Bytes that are hashed in one step, which takes a few milliseconds.
 const STEP_BYTES: usize = 1 << 20;
 /// Pause after a damaged line. The chain cannot continue before an operator has repaired it, or retention has removed
 /// it.
@@ -134,15 +135,14 @@ impl ChainExtender {
     }
 }
 
-/// Computes the digests of a segment. Pauses as long as it works, so that publishers keep most of the CPU and the disk.
+/// Computes the digests of a segment in idle time.
 async fn hash(
     history: Arc<dyn HistoryReader>,
     first: Index,
     last: Index,
 ) -> Result<Option<SegmentDigest>, HistoryError> {
-    let mut hasher = SegmentHasher::new(first, last);
+    let mut hasher = SegmentHasher::new(first, last).with_priority(Priority::Idle);
     loop {
-        let started = Instant::now();
         let history = history.clone();
         let step = tidings_platform::spawn_blocking(move || {
             let digest = hasher.read(&*history, STEP_BYTES);
@@ -155,6 +155,5 @@ async fn hash(
             return Ok(Some(digest.into()));
         }
         hasher = continued;
-        time::sleep(started.elapsed()).await;
     }
 }

@@ -48,6 +48,7 @@ use crate::{
     },
     retention_policy::RetentionCoordinator,
     storage::{
+        compressions::Compressions,
         compressor::{Compressor, CompressorState},
         log::Log,
         machine::{Machine, MachineFiles, MachineShared, SavedSnapshot},
@@ -224,9 +225,11 @@ async fn open_and_start(
     };
     let plain_bytes = compresses_history.then_some(config.disk.plain_history_bytes);
     let compressor_state = Arc::new(CompressorState::new(plain_bytes));
+    let compressions = Arc::new(Compressions::new(compresses_history, shared.space.clone()));
     let compressor = Compressor {
         raft: raft.clone(),
         machine: shared.clone(),
+        compressions: compressions.clone(),
         state: compressor_state.clone(),
     };
     let archive_progress = Arc::new(ArchiveProgress::new(config.archive.as_ref()));
@@ -237,6 +240,7 @@ async fn open_and_start(
         clock: config.clock.clone(),
         has_peers: links.is_some(),
         config: config.archive.clone(),
+        compressions,
         retention: retention.clone(),
         detach: config.detach_archive.clone(),
         support: support.clone(),

@@ -1,26 +1,23 @@
-use std::{
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::{ops::Range, sync::Arc, time::Duration};
 
 use openraft::Raft;
 use parking_lot::Mutex;
 use tidings_encoding::Index;
-use tidings_store::{HistoryFiles, SegmentCompression, SegmentInfo, StoreError};
-use tokio::time::{self, Instant};
+use tidings_platform::Priority;
+use tidings_store::{HistoryFiles, SegmentInfo, StoreError};
+use tidings_timeline::HistoryReader as _;
+use tokio::time;
 
-use super::machine::{Machine, MachineShared};
+use super::{
+    compressions::{Compressions, Pace},
+    machine::{Machine, MachineShared},
+};
 use crate::{engine::type_config::TypeConfig, error::error_chain, status::CompressionStatus};
 
 /// How often to look for segments to compress.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause after a failure. The segment stays plain and readable meanwhile.
 const COMPRESSION_RETRY_DELAY: Duration = Duration::from_secs(30);
-/// While frames are applied, the compressor pauses this many times as long as it works. A quarter of a core compresses
-/// about 20 MB a second, or 80 MB at the fast level.
-const PAUSE_FACTOR: u32 = 3;
-/// Longest pause after a step. A step that takes longer has waited for the disk.
-const PAUSE_MAX: Duration = Duration::from_millis(100);
 /// If more segments wait, and their number does not fall, the compressor uses the fast level.
 const BACKLOG_SEGMENTS_MAX: usize = 2;
 
@@ -31,6 +28,7 @@ const BACKLOG_SEGMENTS_MAX: usize = 2;
 pub(crate) struct Compressor {
     pub raft: Raft<TypeConfig, Machine>,
     pub machine: Arc<MachineShared>,
+    pub compressions: Arc<Compressions>,
     pub state: Arc<CompressorState>,
 }
 
@@ -92,6 +90,7 @@ impl Compressor {
     async fn compress_older_segments(&self, plain_bytes: u64) -> bool {
         let (mut from, mut previous_backlog, mut succeeded) = (Index::ZERO, usize::MAX, true);
         loop {
+            self.compressions.remove_unused().await;
             // An installed snapshot replaces the history.
             let files = self.machine.history.lock().reader();
             let mut due = files.older_plain_segments(plain_bytes);
@@ -103,9 +102,12 @@ impl Compressor {
                 self.request_snapshot().await;
                 return succeeded;
             }
-            let falls_behind = due.len() > BACKLOG_SEGMENTS_MAX && due.len() >= previous_backlog;
+            let pace = Pace {
+                priority: self.priority(&files, &due),
+                is_fast: due.len() > BACKLOG_SEGMENTS_MAX && due.len() >= previous_backlog,
+            };
             (from, previous_backlog) = (frames.end, due.len());
-            match self.compress(files, frames.start, falls_behind).await {
+            match self.compressions.replace(files, frames.start, pace).await {
                 // Retention has removed the segment, or it is not synced yet.
                 Ok(()) | Err(StoreError::NotSealed { .. }) => {}
                 Err(error) => {
@@ -129,46 +131,13 @@ impl Compressor {
         }
     }
 
-    async fn compress(
-        &self,
-        files: Arc<HistoryFiles>,
-        first: Index,
-        fast: bool,
-    ) -> Result<(), StoreError> {
-        // Compression frees space, so it may use a part of the reserve. The log needs the rest.
-        let free_bytes_min = self.machine.space.reserve() / 2;
-        let begin = move || SegmentCompression::begin(files, first, free_bytes_min);
-        let mut compression = blocking(begin).await?;
-        if fast {
-            compression.prefer_speed();
-        }
-        let frames_applied = || self.machine.frames_applied.load(Ordering::Relaxed);
-        let mut frames_before = frames_applied();
-        loop {
-            let started = Instant::now();
-            let step = move || Ok(compression.step()?.then_some(compression));
-            let Some(unfinished) = blocking(step).await? else {
-                return Ok(());
-            };
-            compression = unfinished;
-            let frames = frames_applied();
-            if std::mem::replace(&mut frames_before, frames) != frames {
-                time::sleep((started.elapsed() * PAUSE_FACTOR).min(PAUSE_MAX)).await;
-            }
+    /// Idle time, unless the segments that wait take more space than the disk has left.
+    fn priority(&self, files: &HistoryFiles, due: &[Range<Index>]) -> Priority {
+        let mut segments = files.segments();
+        segments.retain(|it| due.binary_search_by_key(&it.first, |due| due.start).is_ok());
+        match segments.iter().map(|it| it.bytes).sum::<u64>() > self.machine.space.free() {
+            true => Priority::Normal,
+            false => Priority::Idle,
         }
     }
-}
-
-/// Runs `work` on a thread that may block.
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, StoreError> + Send + 'static,
-) -> Result<T, StoreError> {
-    let ended = tidings_platform::spawn_blocking(work).await;
-    ended.unwrap_or_else(|error| {
-        Err(StoreError::Io {
-            action: "compress",
-            path: "the history".into(),
-            source: std::io::Error::other(error),
-        })
-    })
 }

@@ -1,5 +1,6 @@
 //! openraft's two storage interfaces, on the files of `tidings-store`: the log and the state machine.
 
+pub(crate) mod compressions;
 pub(crate) mod compressor;
 pub(crate) mod log;
 pub(crate) mod machine;

@@ -4,7 +4,9 @@ use std::io::{self, Write};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tidings_encoding::{Digest, FrameView, Index, Timestamp};
+use tidings_platform::Priority;
 use zstd::bulk::Compressor;
 use zstd::zstd_safe::CParameter;
 
@@ -19,11 +21,14 @@ use crate::history::recovery::{check_line, recover_lines};
 /// Size of the lines of a block, unless one line is longer. A question reads this much at once, and a subscriber twice
 /// as much. Half the size would need 15 % more disk space; twice the size would double the time to read one event.
 pub(crate) const BLOCK_BYTES_MAX: u64 = 240 * 1024;
-/// For events of 1.4 KB, the usual level yields 100 bytes in 14 µs, and the fast one 115 bytes in 2.4 µs.
+/// For events of 1.4 KB, the usual level yields 110 bytes in 7.5 µs, and the fast one 122 bytes in 1.3 µs.
 const LEVEL: i32 = 7;
 const FAST_LEVEL: i32 = 1;
 /// Without shorter matches, events take 5 % less space and decompress 10 % faster.
 const MATCH_BYTES_MIN: u32 = 7;
+/// The usual level would clear and search a table that is four times as large. That takes a third more time, and saves
+/// 0.1 % of the space.
+const HASH_TABLE_BITS: u32 = 17;
 /// Blocks that one step copies from a compressed segment.
 const COPIED_BLOCKS: usize = 64;
 
@@ -38,8 +43,9 @@ pub(crate) struct CompressedOutput {
     /// What was written so far.
     table: Table,
     level: i32,
-    /// Created by the first step that needs it.
-    compressor: Option<Compressor<'static>>,
+    priority: Priority,
+    /// A compressor of that level between two uses.
+    compressor: Arc<Mutex<Option<Compressor<'static>>>>,
 }
 
 #[derive(Clone)]
@@ -77,7 +83,18 @@ impl SegmentEncoder {
 
     /// Compresses the remaining blocks with the fast level.
     pub(crate) fn prefer_speed(&mut self) {
-        (self.output.level, self.output.compressor) = (FAST_LEVEL, None);
+        if self.output.level != FAST_LEVEL {
+            (self.output.level, self.output.compressor) = (FAST_LEVEL, Arc::default());
+        }
+    }
+
+    pub(crate) fn set_priority(&mut self, priority: Priority) {
+        self.output.priority = priority;
+    }
+
+    /// Size of the output so far.
+    pub(crate) fn written_bytes(&self) -> u64 {
+        self.output.table.end()
     }
 
     /// Writes the next blocks. Returns `false` if there were none left.
@@ -159,7 +176,8 @@ impl CompressedOutput {
         Self {
             table: Table::new(digest),
             level: LEVEL,
-            compressor: None,
+            priority: Priority::Normal,
+            compressor: Arc::default(),
         }
     }
 
@@ -208,12 +226,16 @@ impl CompressedOutput {
     }
 
     /// Makes one zstd frame.
-    fn compress(&mut self, bytes: &[u8]) -> Result<Vec<u8>, SegmentError> {
-        let compressor = match self.compressor.take() {
-            Some(compressor) => compressor,
-            None => new_compressor(self.level).map_err(SegmentError::Write)?,
-        };
-        let compressed = self.compressor.insert(compressor).compress(bytes);
+    fn compress(&self, bytes: &[u8]) -> Result<Vec<u8>, SegmentError> {
+        let (level, unused) = (self.level, Arc::clone(&self.compressor));
+        let bytes = bytes.to_vec();
+        let compressed = self.priority.compute(bytes.len(), move || {
+            let compressor = unused.lock().take();
+            let mut compressor = compressor.map_or_else(|| new_compressor(level), Ok)?;
+            let compressed = compressor.compress(&bytes);
+            *unused.lock() = Some(compressor);
+            compressed
+        });
         compressed.map_err(SegmentError::Write)
     }
 
@@ -238,6 +260,9 @@ impl CompressedOutput {
 
 fn new_compressor(level: i32) -> io::Result<Compressor<'static>> {
     let mut compressor = Compressor::new(level)?;
+    if level == LEVEL {
+        compressor.set_parameter(CParameter::HashLog(HASH_TABLE_BITS))?;
+    }
     compressor.set_parameter(CParameter::MinMatch(MATCH_BYTES_MIN))?;
     // So that `zstd -t` and query engines detect damage, too.
     compressor.set_parameter(CParameter::ChecksumFlag(true))?;

@@ -27,4 +27,4 @@ pub use self::error::SegmentError;
 pub use self::segment::CompressedSegment;
 pub use self::source::{ByteSource, FileSource};
 pub use self::table::SectionId;
-pub(crate) use self::verification::Verification;
+pub use self::verification::Verification;

@@ -1,8 +1,12 @@
 //! Checking every byte of a compressed segment.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use tidings_encoding::Digest;
+use tidings_platform::Priority;
 
+use super::cache::SegmentCache;
 use super::error::SegmentError;
 use super::segment::{CompressedSegment, check_section, damaged_block, split_lines};
 use super::source::read_exact;
@@ -16,14 +20,22 @@ use crate::history::recovery::check_line;
 const REQUEST_BYTES: u64 = 1024 * 1024;
 
 /// Checks a segment in steps. It bypasses the caches, so that it reads what the source has now.
-pub(crate) struct Verification {
-    parse: bool,
-    digests: Bytes,
-    checksums: Bytes,
+pub struct Verification {
+    checker: Arc<BlockChecker>,
     /// Position of the next block.
     next: usize,
     /// The entries of the lines that were checked.
     entries: Vec<IndexEntry>,
+}
+
+/// Compares blocks with the sections of their segment.
+struct BlockChecker {
+    /// The segment's first frame.
+    first: u64,
+    parse: bool,
+    digests: Bytes,
+    checksums: Bytes,
+    cache: Arc<SegmentCache>,
 }
 
 impl CompressedSegment {
@@ -44,14 +56,19 @@ impl CompressedSegment {
         each: &mut dyn FnMut(&[u8]),
     ) -> Result<Vec<IndexEntry>, SegmentError> {
         let mut verification = Verification::begin(self, parse)?;
-        while verification.step(self, REQUEST_BYTES, each)? {}
+        let each = &mut |lines: Bytes| each(&lines);
+        while verification.step(self, REQUEST_BYTES, Priority::Normal, each)? {}
         Ok(verification.entries)
     }
 }
 
 impl Verification {
-    /// Checks the table and the sections.
-    pub(crate) fn begin(segment: &CompressedSegment, parse: bool) -> Result<Self, SegmentError> {
+    /// Checks the table and the sections. `parse` is as for [`CompressedSegment::verify`].
+    ///
+    /// # Errors
+    ///
+    /// [`SegmentError::Read`] and [`SegmentError::Damaged`].
+    pub fn begin(segment: &CompressedSegment, parse: bool) -> Result<Self, SegmentError> {
         let table = &segment.table;
         if Table::read(&*segment.source)? != *table {
             return Err(SegmentError::damaged(table.end(), "the table has changed"));
@@ -73,20 +90,30 @@ impl Verification {
             }
         }
         Ok(Self {
-            parse,
-            digests,
-            checksums,
+            checker: Arc::new(BlockChecker {
+                first: table.digest.first.get(),
+                parse,
+                digests,
+                checksums,
+                cache: Arc::clone(&segment.cache),
+            }),
             next: 0,
             entries: Vec::with_capacity(table.digest.count as usize),
         })
     }
 
     /// Checks the next blocks, with about `stored_bytes` compressed bytes. Returns `false` once everything is checked.
-    pub(crate) fn step(
+    /// With [`Priority::Idle`], the segment must have a cache of its own.
+    ///
+    /// # Errors
+    ///
+    /// [`SegmentError::Read`] and [`SegmentError::Damaged`].
+    pub fn step(
         &mut self,
         segment: &CompressedSegment,
         stored_bytes: u64,
-        each: &mut dyn FnMut(&[u8]),
+        priority: Priority,
+        each: &mut dyn FnMut(Bytes),
     ) -> Result<bool, SegmentError> {
         let table = &segment.table;
         let rest = &table.blocks[self.next..];
@@ -101,23 +128,32 @@ impl Verification {
         let end = first.stored.start + stored_bytes;
         let blocks = &rest[..rest.partition_point(|it| it.stored.end <= end).max(1)];
         for (block, frame) in blocks.iter().zip(segment.read_frames(blocks)?) {
-            let mut buffer = segment.cache.buffers.take(block.bytes());
-            // Unlike a reader, this checks zstd's own checksum too.
-            let decompressed = segment.cache.decompress(&frame, buffer.as_mut());
-            decompressed.map_err(|error| damaged_block(block, error))?;
-            let lines = buffer.into_bytes();
-            self.check_lines(block, lines.clone())?;
-            each(&lines);
+            let (checker, block) = (Arc::clone(&self.checker), block.clone());
+            let checked = priority.compute(block.bytes(), move || checker.check(&block, &frame));
+            let (lines, entries) = checked?;
+            self.entries.extend(entries);
+            each(lines);
         }
         self.next += blocks.len();
         Ok(true)
     }
+}
 
-    fn check_lines(&mut self, block: &Block, lines: Bytes) -> Result<(), SegmentError> {
-        let decoded = split_lines(block, lines)?;
-        let mut digests = Digest::EMPTY;
+impl BlockChecker {
+    /// Returns the lines in the zstd frame of a block, and their entries.
+    fn check(
+        &self,
+        block: &Block,
+        stored: &[u8],
+    ) -> Result<(Bytes, Vec<IndexEntry>), SegmentError> {
+        let mut buffer = self.cache.buffers.take(block.bytes());
+        // Unlike a reader, this checks zstd's own checksum too.
+        let decompressed = self.cache.decompress(stored, buffer.as_mut());
+        decompressed.map_err(|error| damaged_block(block, error))?;
+        let decoded = split_lines(block, buffer.into_bytes())?;
+        let (mut digests, mut entries) = (Digest::EMPTY, Vec::with_capacity(decoded.offsets.len()));
         for (at, frame) in block.frames.clone().enumerate() {
-            let ordinal = self.entries.len();
+            let ordinal = (frame - self.first) as usize;
             let entry = IndexEntry {
                 offset: block.lines.start as u32 + decoded.offsets[at],
                 crc: u32_at(&self.checksums, 4 * ordinal),
@@ -126,10 +162,10 @@ impl Verification {
             check_line(decoded.line(at), &entry, frame, self.parse)
                 .map_err(|what| damaged_block(block, format!("frame {frame}: {what}")))?;
             digests.0 |= entry.digest.0;
-            self.entries.push(entry);
+            entries.push(entry);
         }
         match digests == block.digests {
-            true => Ok(()),
+            true => Ok((decoded.lines, entries)),
             false => Err(damaged_block(block, "its digest in the table is wrong")),
         }
     }

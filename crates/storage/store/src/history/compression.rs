@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tidings_encoding::Index;
+use tidings_platform::Priority;
 use tidings_platform::fs::{self, File};
 use tracing::info;
 
@@ -24,15 +25,18 @@ use super::digest::SegmentDigest;
 use super::export::SegmentExport;
 use super::index_file::encode_index;
 use super::reader::HistoryFiles;
-use crate::compressed::{CompressedSegment, Verification};
+use crate::compressed::{CompressedSegment, SegmentEncoder, Verification};
 use crate::disk;
 use crate::error::StoreError;
 use crate::layout::DiskName;
 
 /// Compressed bytes that one step reads back, which takes about 3 ms.
 const CHECKED_BYTES: u64 = 256 * 1024;
+/// The disk gets the file in parts of this size. A sync of the log would wait behind a sync of the whole file.
+const WRITE_BACK_BYTES: u64 = 128 * 1024;
 
-/// Compresses a sealed segment in steps, and then replaces its plain files. Calls block on disk I/O.
+/// Compresses a sealed segment in steps, and then replaces its plain files. Calls block on disk I/O. It computes with
+/// [`Priority::Idle`] until [`SegmentCompression::hurry`] is called.
 ///
 /// The data directory must have [the format for it](crate::DataDir::allow_compressed_history). Dropping an unfinished
 /// compression removes its file.
@@ -43,12 +47,17 @@ pub struct SegmentCompression {
     generation: u64,
     temporary: PathBuf,
     free_bytes_min: u64,
+    priority: Priority,
+    /// Size of the part of the file that the system has begun to write.
+    written_back: u64,
     phase: Phase,
 }
 
 enum Phase {
     Writing(Box<SegmentExport>, File),
     Checking(Box<CompressedSegment>, Verification),
+    /// The file of this size is synced and checked.
+    Prepared(u64),
     Ended,
 }
 
@@ -99,6 +108,8 @@ impl SegmentCompression {
             generation,
             temporary,
             free_bytes_min,
+            priority: Priority::Idle,
+            written_back: 0,
             phase: Phase::Writing(Box::new(export), file),
         })
     }
@@ -108,6 +119,38 @@ impl SegmentCompression {
         if let Phase::Writing(export, _) = &mut self.phase {
             export.prefer_speed();
         }
+    }
+
+    /// Lets the remaining steps compete with other threads.
+    pub fn hurry(&mut self) {
+        self.priority = Priority::Normal;
+    }
+
+    /// Whether the history still has the segment, with the lines that it had at the beginning.
+    #[must_use]
+    pub fn is_current(&self) -> bool {
+        self.check_generation().is_ok() && self.files.sealed(self.digest.first.get()).is_some()
+    }
+
+    /// Whether the compressed file is complete, and the next step replaces the plain ones.
+    #[must_use]
+    pub fn is_prepared(&self) -> bool {
+        matches!(self.phase, Phase::Prepared(_))
+    }
+
+    /// Begins to copy the compressed file. `None` unless that is prepared, current and readable.
+    #[must_use]
+    pub fn export(&self) -> Option<SegmentExport> {
+        if !self.is_prepared() || !self.is_current() {
+            return None;
+        }
+        let encoder = SegmentEncoder::copying(Arc::new(self.open_written().ok()?));
+        Some(SegmentExport::new(encoder, self.temporary.clone()))
+    }
+
+    /// The cache is not that of the history, whose readers must not wait for the idle thread.
+    fn open_written(&self) -> Result<CompressedSegment, StoreError> {
+        CompressedSegment::open_file(&self.temporary, self.digest.first.get(), Arc::default())
     }
 
     /// Does the next part of the work, which takes about 3 ms of CPU time. Returns `false` once the compressed file has
@@ -132,30 +175,38 @@ impl SegmentCompression {
     }
 
     fn continue_phase(&mut self) -> Result<bool, StoreError> {
-        let (first, temporary) = (self.digest.first.get(), &self.temporary);
+        let temporary = &self.temporary;
         self.phase = match std::mem::replace(&mut self.phase, Phase::Ended) {
             Phase::Writing(mut export, mut file) => {
                 disk::check_free_space(temporary, self.free_bytes_min)?;
+                export.set_priority(self.priority);
                 if export.step(&mut file)? {
+                    let end = export.encoder.written_bytes();
+                    if end - self.written_back >= WRITE_BACK_BYTES {
+                        fs::begin_writing(&file, self.written_back..end);
+                        self.written_back = end;
+                    }
                     Phase::Writing(export, file)
                 } else {
                     export.finish(&[], &mut file)?;
                     file.sync_all().map_err(StoreError::io("sync", temporary))?;
-                    let written =
-                        CompressedSegment::open_file(temporary, first, self.files.cache())?;
+                    let written = self.open_written()?;
                     let check =
                         Verification::begin(&written, false).map_err(|it| it.in_file(temporary))?;
                     Phase::Checking(Box::new(written), check)
                 }
             }
             Phase::Checking(written, mut check) => {
-                let checked = check.step(&written, CHECKED_BYTES, &mut |_| {});
+                let checked = check.step(&written, CHECKED_BYTES, self.priority, &mut |_| {});
                 if checked.map_err(|error| error.in_file(temporary))? {
                     Phase::Checking(written, check)
                 } else {
-                    self.replace_plain_files(written.size())?;
-                    Phase::Ended
+                    Phase::Prepared(written.size())
                 }
+            }
+            Phase::Prepared(bytes) => {
+                self.replace_plain_files(bytes)?;
+                Phase::Ended
             }
             Phase::Ended => Phase::Ended,
         };

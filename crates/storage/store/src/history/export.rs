@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tidings_encoding::Index;
+use tidings_platform::Priority;
 
 use super::digest::{SegmentDigest, index_crc};
 use super::reader::{HistoryFiles, LinesFile, SealedSegment};
@@ -19,7 +20,7 @@ use crate::layout::DiskName;
 /// Writes a sealed segment in the compressed format, in steps. It keeps the segment's file open, so it can finish after
 /// retention has removed the segment. Calls block on disk I/O.
 pub struct SegmentExport {
-    encoder: SegmentEncoder,
+    pub(super) encoder: SegmentEncoder,
     /// The file that is read, and the name of the output in errors.
     source: PathBuf,
     pub(super) target: PathBuf,
@@ -45,13 +46,7 @@ impl HistoryFiles {
                 Some(_) => SegmentEncoder::copying(self.open_compressed(&segment)?),
                 None => self.plain_encoder(&segment)?,
             };
-            Ok(SegmentExport {
-                encoder,
-                source: self.path(segment.file()),
-                target: DiskName::HistoryCompressed(segment.first)
-                    .file_name()
-                    .into(),
-            })
+            Ok(SegmentExport::new(encoder, self.path(segment.file())))
         };
         // If retention has removed the segment meanwhile, its files are not missing.
         let exported = self.retry_after_replacement(export);
@@ -92,18 +87,32 @@ impl HistoryFiles {
 }
 
 impl SegmentExport {
+    pub(super) fn new(encoder: SegmentEncoder, source: PathBuf) -> Self {
+        let target = DiskName::HistoryCompressed(encoder.digest().first.get());
+        Self {
+            encoder,
+            source,
+            target: target.file_name().into(),
+        }
+    }
+
     /// Describes the plain segment.
     #[must_use]
     pub fn digest(&self) -> SegmentDigest {
         self.encoder.digest()
     }
 
-    /// Compresses six times as fast from now on, with a result that is 15 % larger.
+    /// Compresses six times as fast from now on, with a result that is a tenth larger.
     pub fn prefer_speed(&mut self) {
         self.encoder.prefer_speed();
     }
 
-    /// Writes the next part, which takes about 3 ms. Returns `false` when only [`SegmentExport::finish`] remains.
+    /// Sets the priority of the remaining compression, which is [`Priority::Normal`] at first.
+    pub fn set_priority(&mut self, priority: Priority) {
+        self.encoder.set_priority(priority);
+    }
+
+    /// Writes the next part, which takes about 2 ms. Returns `false` when only [`SegmentExport::finish`] remains.
     ///
     /// # Errors
     ///

@@ -1,7 +1,10 @@
 //! The two digests of a segment.
 
+use std::sync::Arc;
+
 use sha2::{Digest as _, Sha256};
 use tidings_encoding::{DigestFilter, Index};
+use tidings_platform::Priority;
 
 use super::edit::LineDigest;
 use super::records::{ErasedSegment, Erasures, SegmentEdits};
@@ -15,11 +18,13 @@ const UNEXPECTED_LINE: LineDigest = LineDigest([0; 32]);
 ///
 /// They are those of the original segment only if it has had no erasure. Otherwise the state has them:
 /// [`Erasures::recorded_segment`].
+#[derive(Clone)]
 pub struct SegmentHasher {
     first: Index,
     next: Index,
     last: Index,
-    edits: SegmentEdits,
+    edits: Arc<SegmentEdits>,
+    priority: Priority,
     lines: Sha256,
     frames: Sha256,
 }
@@ -47,10 +52,17 @@ impl SegmentHasher {
             first,
             next: first,
             last,
-            edits,
+            edits: Arc::new(edits),
+            priority: Priority::Normal,
             lines: Sha256::new(),
             frames: Sha256::new(),
         }
+    }
+
+    /// Sets the priority with which [`read`](SegmentHasher::read) computes.
+    #[must_use]
+    pub fn with_priority(self, priority: Priority) -> SegmentHasher {
+        SegmentHasher { priority, ..self }
     }
 
     /// Adds whole lines, which continue the previous ones. Ignores those after the last frame.
@@ -93,7 +105,13 @@ impl SegmentHasher {
     ) -> Result<Option<ErasedSegment>, HistoryError> {
         let from = self.next;
         if from <= self.last {
-            self.push(&history.read(from, bytes_max, &DigestFilter::All)?.bytes);
+            let lines = history.read(from, bytes_max, &DigestFilter::All)?.bytes;
+            let before = self.clone();
+            *self = self.priority.compute(lines.len(), move || {
+                let mut after = before.clone();
+                after.push(&lines);
+                after
+            });
             if self.next == from {
                 let oldest = history.oldest();
                 return Err(HistoryError::Gap { oldest });

@@ -12,8 +12,9 @@ use crate::archiving::{
     cleaner::has_same_events,
     context::{ArchiveContext, is_intact, read_intact, request, was_uploaded},
     error::ArchiveError,
-    object::{Pace, SegmentObject, find_replacement, list_objects_of, upload_manifest},
+    object::{SegmentObject, find_replacement, list_objects_of, upload_manifest},
 };
+use crate::storage::compressions::Pace;
 
 /// Time for the other servers to apply a replacement before the old object is deleted. Engines that read the folder
 /// find both objects meanwhile.
@@ -69,7 +70,7 @@ async fn replace(
             SegmentObject::erase(context, timeline, old.segment(), bytes, state).await?
         }
         None if local.iter().any(|it| it.first == old.first) => {
-            SegmentObject::encode(context, timeline, old.segment(), Pace::Full).await?
+            SegmentObject::encode(context, timeline, old.segment(), Pace::FASTEST).await?
         }
         None => return Ok(None),
     };

@@ -234,6 +234,60 @@ fn newest_bytes_stay_plain() {
     }
 }
 
+fn prepare(history: &History, first: u64) -> SegmentCompression {
+    let mut compression = begin(history, first);
+    while !compression.is_prepared() {
+        assert!(compression.export().is_none());
+        assert!(compression.step().unwrap());
+    }
+    compression
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(8))]
+
+    /// A compression computes in idle time, and an export of plain lines on the caller's thread.
+    #[test]
+    fn prepared_file_exports_the_same_bytes_as_the_plain_segment(
+        frames in 1..150usize,
+        payload_bytes in 0..5_000usize,
+    ) {
+        let dir = tempfile::tempdir().unwrap();
+        let mut history = open(dir.path());
+        history.append(&Frames::new().batch(frames, payload_bytes)).unwrap();
+        seal(&mut history);
+        let compression = prepare(&history, 1);
+        let exports = [compression.export(), history.reader().export_segment(Index(1)).ok()];
+        let [prepared, plain] = exports.map(|export| {
+            let mut out = Vec::new();
+            export.unwrap().finish(&[], &mut out).unwrap();
+            out
+        });
+        prop_assert!(prepared == plain);
+        prop_assert!(!history.reader().is_compressed(Index(1)));
+        finish(compression).unwrap();
+        prop_assert!(fs::read(file(dir.path(), 1, "ndjson.zst")).unwrap() == plain);
+    }
+}
+
+#[test]
+fn prepared_file_is_not_used_after_its_segment_was_removed_or_truncated() {
+    let changes: [fn(&mut History); 2] = [
+        |history| history.retain_from(Index(19)).unwrap(),
+        |history| history.truncate_after(Index(9)).unwrap(),
+    ];
+    for change in changes {
+        let dir = tempfile::tempdir().unwrap();
+        three_segments(dir.path());
+        let mut history = open(dir.path());
+        let compression = prepare(&history, 7);
+        change(&mut history);
+        assert!(!compression.is_current() && compression.export().is_none());
+        finish(compression).unwrap_err();
+        assert!(!names(dir.path()).concat().contains("zst"));
+    }
+}
+
 #[test]
 fn export_is_the_same_before_and_after_the_seal_and_the_compression() {
     let dir = tempfile::tempdir().unwrap();

@@ -1,6 +1,7 @@
 //! One server with a bucket in memory.
 
 mod erasure;
+mod shared_compression;
 
 use std::{
     sync::{
