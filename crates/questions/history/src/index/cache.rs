@@ -16,7 +16,7 @@ pub(super) enum Key {
     Section(u64, usize),
     /// The parts of an archived segment, by the ID of its object.
     Directory(u64),
-    /// The values of a field, by the origin of their part and the hash of the field.
+    /// The values of a field, by the ID or origin of their part and the hash of the field.
     Values(u64, u64),
 }
 

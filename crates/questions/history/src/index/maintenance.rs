@@ -102,10 +102,12 @@ impl<'a> Maintenance<'a> {
         let next = next.and_then(|first| segments.get_mut(&first));
         let has_work = next.is_some();
         if let Some(indexed) = next {
+            let replaced = indexed.parts.clone();
             let built = match indexed.segment.is_sealed {
                 true => self.build_file(indexed, rules, pause),
                 false => self.extend_active(indexed, rules, pause),
             };
+            (indexed.parts.iter()).for_each(|it| it.inherit_origin(&replaced));
             indexed.failure = match built {
                 // The next round sees that the segment was erased, removed, or is only in the archive now.
                 Ok(())

@@ -98,9 +98,8 @@ pub(super) enum Storage {
 pub(crate) struct Part {
     /// Unique in this process; names the part in the cache.
     pub(super) id: u64,
-    /// The ID of the first part with the same events, to which this one may add further ones. They share their columns of
-    /// values.
-    pub(super) origin: u64,
+    /// The ID of the first of the parts that have replaced each other. They share their columns of payload fields.
+    pub(super) origin: AtomicU64,
     pub(super) header: PartHeader,
     pub(super) storage: Storage,
     /// The last rules that were found to agree with the part's for all its events.
@@ -168,12 +167,20 @@ impl Part {
         let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
         Arc::new(Part {
             id,
-            origin: id,
+            origin: AtomicU64::new(id),
             agreeing_rules: AtomicU64::new(header.rules),
             header,
             storage,
             is_damaged: AtomicBool::new(false),
         })
+    }
+
+    /// Takes over the origin of the part that it replaces, which begins with the same events.
+    pub(super) fn inherit_origin(&self, replaced: &[Arc<Part>]) {
+        let start_of = |it: &Part| (it.header.frames.start, it.header.erasure_version);
+        if let Some(part) = replaced.iter().find(|it| start_of(it) == start_of(self)) {
+            (self.origin).store(part.origin.load(Ordering::Relaxed), Ordering::Relaxed);
+        }
     }
 
     pub(super) fn has(&self, section: Section) -> bool {

@@ -106,6 +106,27 @@ fn indexer_completes_the_columns_of_a_counted_field_also_for_new_events() {
 }
 
 #[test]
+fn column_of_the_active_segment_lasts_while_it_grows_and_is_sealed() {
+    let indexed = Indexed::new(MemoryHistory::default(), 100);
+    let (mut maintenance, padding) = (indexed.maintenance(), " ".repeat(20_000));
+    maintenance.draft_idle_time = Duration::MAX;
+    let mut expected = Cells::new();
+    for text in ["first", "second", "third"] {
+        let payload = format!(r#"{{"text":"{text}","padding":"{padding}"}}"#);
+        (0..30).for_each(|_| indexed.history.push(&[event_json("T", "a", text, &payload)]));
+        if text == "third" {
+            indexed.history.seal();
+        }
+        indexed.build(&mut maintenance, built_in());
+        expected.extend(cells([(text, 30)]));
+        for (fields, read) in [(TEXT, 30), (&["key"], 0)] {
+            let counted = indexed.count_and_reads(&search(""), fields);
+            assert_eq!(counted, (expected.clone(), read), "{text} {fields:?}");
+        }
+    }
+}
+
+#[test]
 fn indexer_completes_only_the_newest_columns_that_fit_their_memory() {
     let mut indexed = Indexed::with_rare_word();
     let config = IndexConfig {

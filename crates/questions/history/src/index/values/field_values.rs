@@ -1,6 +1,7 @@
 //! Uses and extends the column of one field.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use fixedbitset::FixedBitSet;
 use tidings_encoding::EventView;
@@ -37,7 +38,12 @@ impl<'a> FieldValues<'a> {
         plan: &Plan<'_>,
         events: &FixedBitSet,
     ) -> Result<FieldValues<'a>, Unusable> {
-        let key = Key::Values(part.part.origin, xxh3_64(field.to_string().as_bytes()));
+        // Other fields are cheap to load again, and subjects change with the rules.
+        let owner = match field {
+            GroupField::Payload(_) => part.part.origin.load(Ordering::Relaxed),
+            _ => part.part.id,
+        };
+        let key = Key::Values(owner, xxh3_64(field.to_string().as_bytes()));
         let cached = (part.cache.get::<ValueColumn>(key)).filter(|it| it.field == *field);
         let empty = || Arc::new(ValueColumn::new(field.clone()));
         let mut values = FieldValues {
