@@ -113,7 +113,11 @@ fn column_of_the_active_segment_lasts_while_it_grows_and_is_sealed() {
     let mut expected = Cells::new();
     for text in ["first", "second", "third"] {
         let payload = format!(r#"{{"text":"{text}","padding":"{padding}"}}"#);
-        (0..30).for_each(|_| indexed.history.push(&[event_json("T", "a", text, &payload)]));
+        (0..30).for_each(|_| {
+            indexed
+                .history
+                .push(&[event_json("T", "a", text, &payload)])
+        });
         if text == "third" {
             indexed.history.seal();
         }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use tidings_filter::GroupField;
 
 /// The web page has up to eight facets of such fields.
-const FIELDS_MAX: usize = 16;
+const ASKED_FIELDS_MAX: usize = 16;
 /// A field is forgotten this long after its last question.
 const ASKED_TIME: Duration = Duration::from_secs(3_600);
 
@@ -28,7 +28,7 @@ impl AskedFields {
         let known = self.fields.iter().position(|it| it.field == *field);
         let id = known.map_or(self.next_id, |at| self.fields.remove(at).id);
         self.next_id += 1;
-        if self.fields.len() == FIELDS_MAX {
+        if self.fields.len() == ASKED_FIELDS_MAX {
             self.fields.remove(0);
         }
         let (field, time) = (field.clone(), Instant::now());
