@@ -95,18 +95,10 @@ impl<'a> ContainerScan<'a> {
     pub fn advance(&mut self, limit: usize) -> Option<usize> {
         let [opening, closing] = *(if self.is_object { b"{}" } else { b"[]" });
         'blocks: while self.at < limit {
-            let rest = &self.bytes[self.at..];
-            let mut padded;
-            let block = match rest.first_chunk() {
-                Some(block) => block,
-                None => {
-                    padded = [0; BLOCK_BYTES];
-                    padded[..rest.len()].copy_from_slice(rest);
-                    &padded
-                }
-            };
-            let length = BLOCK_BYTES.min(limit - self.at);
-            let (quotes, marks) = classify(block, opening, closing);
+            let mut padded = None;
+let block = block_of(&self.bytes[self.at..], &mut padded);
+let length = BLOCK_BYTES.min(limit - self.at);
+            let (quotes, marks) = classify(block, |byte| (byte == opening) | (byte == closing));
             let mut marks = marks & (u64::MAX >> (BLOCK_BYTES - length));
             let in_strings = running_parity(quotes) ^ self.in_string;
             while marks != 0 {
@@ -133,16 +125,64 @@ impl<'a> ContainerScan<'a> {
     }
 }
 
-/// One bit for each quote, and one for each bracket or backslash. Written so that the compiler uses vector instructions.
+/// Whether valid JSON has white space between its tokens.
+pub(crate) fn has_space_between_tokens(json: &[u8]) -> bool {
+    let (mut start, mut in_string) = (0, 0);
+    'blocks: while start < json.len() {
+        let mut padded = None;
+        let block = block_of(&json[start..], &mut padded);
+        // Valid JSON has no other bytes up to the space than white space. The padding is not among them.
+        let (quotes, mut marks) = classify(block, |byte| byte.wrapping_sub(1) < b' ');
+        let in_strings = running_parity(quotes) ^ in_string;
+        while marks != 0 {
+            let at = marks.trailing_zeros() as usize;
+            marks &= marks - 1;
+            if (in_strings >> at) & 1 == 0 {
+                return true;
+            }
+            if block[at] == b'\\' {
+                // The next quote may be escaped, so the remaining bits are not reliable.
+                (start, in_string) = (scan_long_string(json, start + at).0, 0);
+                continue 'blocks;
+            }
+        }
+        in_string = (in_strings >> (BLOCK_BYTES - 1)).wrapping_neg();
+        start += BLOCK_BYTES;
+    }
+    false
+}
+
+/// The number of `{` and `[`, also of those in strings. JSON is never nested deeper than that.
+pub(crate) fn opening_brackets(json: &[u8]) -> usize {
+    // With sums that fit into a byte, the compiler uses vector instructions.
+    let count = |part: &[u8]| {
+        let add = |sum: u8, byte: &u8| sum.wrapping_add(u8::from(byte | 0x20 == b'{'));
+        usize::from(part.iter().fold(0, add))
+    };
+    json.chunks(2 * BLOCK_BYTES).map(count).sum()
+}
+
+/// The first block of `bytes`. If they are shorter, a copy in `padded` that ends with zeros.
 #[inline(always)]
-fn classify(block: &[u8; BLOCK_BYTES], opening: u8, closing: u8) -> (u64, u64) {
+fn block_of<'a>(bytes: &'a [u8], padded: &'a mut Option<[u8; BLOCK_BYTES]>) -> &'a [u8; BLOCK_BYTES] {
+    if let Some(block) = bytes.first_chunk() {
+        return block;
+    }
+    let block = padded.insert([0; BLOCK_BYTES]);
+    block[..bytes.len()].copy_from_slice(bytes);
+    block
+}
+
+/// One bit for each quote, and one for each mark or backslash. Written so that the compiler uses vector instructions.
+#[inline(always)]
+fn classify(block: &[u8; BLOCK_BYTES], is_mark: impl Fn(u8) -> bool) -> (u64, u64) {
     let (mut quotes, mut marks) = ([0; BLOCK_BYTES], [0; BLOCK_BYTES]);
     // In tests, which are not optimised, an iterator would take several times as long.
     let mut at = 0;
     while at < BLOCK_BYTES {
         let byte = block[at];
         quotes[at] = (byte == b'"') as u8;
-        marks[at] = ((byte == opening) | (byte == closing) | (byte == b'\\')) as u8;
+        marks[at] = (is_mark(byte) | (byte == b'\\')) as u8;
         at += 1;
     }
     (bits_of(&quotes), bits_of(&marks))

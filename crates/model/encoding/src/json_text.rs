@@ -1,7 +1,7 @@
 //! Writes text into a frame's line: as an escaped string, or as minified JSON.
 
 use crate::EventError;
-use crate::json_skip::end_of_string;
+use crate::json_skip::{end_of_string, has_space_between_tokens, opening_brackets};
 
 /// Appends `text` as a JSON string with its quotes.
 ///
@@ -137,6 +137,16 @@ pub fn without_optional_escapes(json: &str) -> Vec<u8> {
 /// then ends with part of the text.
 pub fn push_minified(json: &str, depth_max: usize, out: &mut Vec<u8>) -> Result<(), EventError> {
     let bytes = json.as_bytes();
+    // Most payloads are small and already minified.
+    if opening_brackets(bytes) <= depth_max && !has_space_between_tokens(bytes) {
+        out.extend_from_slice(bytes);
+        return Ok(());
+    }
+    minify_tokens(bytes, depth_max, out)
+}
+
+/// As [`push_minified`], token by token.
+fn minify_tokens(bytes: &[u8], depth_max: usize, out: &mut Vec<u8>) -> Result<(), EventError> {
     let mut depth = 0_usize;
     let mut keep_from = 0;
     let mut at = 0;
@@ -208,7 +218,33 @@ mod tests {
         }
     }
 
+    /// Valid JSON, whose strings have brackets, spaces and escapes at any place of a block.
+    fn json() -> impl Strategy<Value = String> {
+        let text = r#"[a {\[\]"\\ü]{0,6}|[a {\[]{0,80}"#;
+        let leaf = text.prop_map(|text| serde_json::to_string(&text).unwrap());
+        leaf.prop_recursive(5, 30, 4, |inner| {
+            let space = prop_oneof![12 => Just(String::new()), 1 => "[ \n\r\t]"];
+            (prop::collection::vec(inner, 0..4), space, any::<bool>()).prop_map(
+                |(items, space, is_object)| match is_object {
+                    true => format!(r#"{{"k":{space}[{}]}}"#, items.join(",")),
+                    false => format!("[{}{space}]", items.join(",")),
+                },
+            )
+        })
+    }
+
     proptest! {
+        #[test]
+        fn minifying_in_blocks_equals_minifying_by_tokens(json in json(), depth_max in prop_oneof![0..8_usize, Just(1_000)]) {
+            let (mut fast, mut plain) = (Vec::new(), Vec::new());
+            let is_ok = minify_tokens(json.as_bytes(), depth_max, &mut plain).is_ok();
+            prop_assert_eq!(push_minified(&json, depth_max, &mut fast).is_ok(), is_ok);
+            prop_assert_eq!(&fast, &plain);
+            if is_ok {
+                prop_assert_eq!(has_space_between_tokens(json.as_bytes()), plain.len() < json.len());
+            }
+        }
+
         #[test]
         fn strings_are_escaped_like_serde_json_does(text in any::<String>()) {
             let mut ours = Vec::new();
