@@ -96,8 +96,8 @@ impl<'a> ContainerScan<'a> {
         let [opening, closing] = *(if self.is_object { b"{}" } else { b"[]" });
         'blocks: while self.at < limit {
             let mut padded = None;
-let block = block_of(&self.bytes[self.at..], &mut padded);
-let length = BLOCK_BYTES.min(limit - self.at);
+            let block = block_of(&self.bytes[self.at..], &mut padded);
+            let length = BLOCK_BYTES.min(limit - self.at);
             let (quotes, marks) = classify(block, |byte| (byte == opening) | (byte == closing));
             let mut marks = marks & (u64::MAX >> (BLOCK_BYTES - length));
             let in_strings = running_parity(quotes) ^ self.in_string;
@@ -164,7 +164,10 @@ pub(crate) fn opening_brackets(json: &[u8]) -> usize {
 
 /// The first block of `bytes`. If they are shorter, a copy in `padded` that ends with zeros.
 #[inline(always)]
-fn block_of<'a>(bytes: &'a [u8], padded: &'a mut Option<[u8; BLOCK_BYTES]>) -> &'a [u8; BLOCK_BYTES] {
+fn block_of<'a>(
+    bytes: &'a [u8],
+    padded: &'a mut Option<[u8; BLOCK_BYTES]>,
+) -> &'a [u8; BLOCK_BYTES] {
     if let Some(block) = bytes.first_chunk() {
         return block;
     }

@@ -267,6 +267,8 @@ impl Counting {
             if self.position == before {
                 return Progress::Failed;
             }
+            // A thread that publishers wait for would otherwise get this core only after a time slice.
+            std::thread::yield_now();
         }
         Progress::Done
     }
