@@ -38,7 +38,7 @@ const KINDS: List = List {
 };
 
 section! {
-    /// Copies the objects and Events of a Kubernetes cluster to the timeline: see `docs/tutorials/kubernetes.md`. The leader does
+    /// Copies the objects and Events of a Kubernetes cluster to the timeline: see `docs/guides/kubernetes.md`. The leader does
     /// this, so all servers need the same settings. Each further cluster has a table of its own, such as
     /// `[kubernetes.clusters.berlin]`. It has the same settings except `kubernetes.enabled`, and inherits no values
     /// from `[kubernetes]`. Its namespaces on the timeline begin with its name: `berlin/default`.

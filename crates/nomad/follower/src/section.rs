@@ -43,7 +43,7 @@ const TOPICS: List = List {
 };
 
 section! {
-    /// Copies the events of a Nomad cluster to the timeline: see `docs/tutorials/nomad.md`. The leader does this, so all servers
+    /// Copies the events of a Nomad cluster to the timeline: see `docs/guides/nomad.md`. The leader does this, so all servers
     /// need the same settings. `nomad.task_logs` works on every agent. Each further cluster has a table of its own,
     /// such as `[nomad.clusters.berlin]`. It has the same settings except `nomad.task_logs`, and inherits no values
     /// from `[nomad]`. Its namespaces on the timeline begin with its name: `berlin/default`.

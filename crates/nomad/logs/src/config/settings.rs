@@ -73,7 +73,7 @@ pub struct Config {
     /// File with the token for Nomad, in place of `NOMAD_TOKEN`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nomad_token_file: Option<PathBuf>,
-    /// Address of a tidings agent that [follows Nomad](../tutorials/nomad.md), so that all nodes share one stream from Nomad. The
+    /// Address of a tidings agent that [follows Nomad](../guides/nomad.md), so that all nodes share one stream from Nomad. The
     /// collector sends it the token for Nomad.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<String>"))]
