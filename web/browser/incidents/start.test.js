@@ -46,7 +46,7 @@ test("an empty timeline explains how to connect a source, with commands that wor
     [demo, "demo"],
   ]) {
     const manual = readFileSync(new URL(`../../../docs/tutorials/${name}.md`, import.meta.url), "utf8");
-    for (const part of command.split(/ (?=tidings)/)) assert(manual.includes(part), part);
+    assert(manual.includes(command), command);
   }
   const env = { PROGRAM: requireEnv("TIDINGS_BIN") };
   const run = (command) => execSync(command.replace(" tidings ", ' "$PROGRAM" '), { env, encoding: "utf8" });

@@ -18,8 +18,8 @@ export function ConnectSource(): JSX.Element {
     ],
     [
       "Nomad",
-      "Restart the agent with the address of Nomad's API.",
-      "TIDINGS_NOMAD_ADDRESSES=http://127.0.0.1:4646 tidings agent --dev",
+      "Restart the agent with this flag. It follows the cluster that the nomad command uses.",
+      "tidings agent --dev --nomad",
     ],
     [
       "Alertmanager",

@@ -24,11 +24,12 @@ const LOOPBACK: [&str; 2] = ["127.0.0.0/8", "::1/128"];
 pub struct Layers {
     paths: Vec<PathBuf>,
     environment: Vec<(String, String)>,
-    /// `HTTPS_PROXY` and its like.
-    proxy_variables: BTreeMap<String, String>,
+    /// Variables that other programs define: `HTTPS_PROXY`, `NOMAD_ADDR` and their like.
+    foreign_variables: BTreeMap<String, String>,
     flags: Vec<(&'static str, &'static str, String)>,
     dev: bool,
     demo: bool,
+    nomad: bool,
 }
 
 /// A complete and valid configuration.
@@ -73,13 +74,14 @@ impl Layers {
         self
     }
 
-    /// Adds the `TIDINGS_…` variables, and those that name a proxy. A variable that matches no setting causes a warning.
+    /// Adds the `TIDINGS_…` variables, those that name a proxy, and those of the `nomad` command. A `TIDINGS_…`
+    /// variable that matches no setting causes a warning.
     pub fn environment(mut self, variables: impl IntoIterator<Item = (String, String)>) -> Layers {
         for (name, value) in variables {
             if name.starts_with("TIDINGS_") {
                 self.environment.push((name, value));
-            } else if name.to_ascii_uppercase().ends_with("_PROXY") {
-                self.proxy_variables.insert(name, value);
+            } else if name.starts_with("NOMAD_") || name.to_ascii_uppercase().ends_with("_PROXY") {
+                self.foreign_variables.insert(name, value);
             }
         }
         self
@@ -102,6 +104,12 @@ impl Layers {
     /// For the same reason, incidents are tracked only once the day is stored.
     pub fn demo(mut self, demo: bool) -> Layers {
         self.demo = demo;
+        self
+    }
+
+    /// Changes the defaults of `[nomad]` to the cluster that the `nomad` command would use in this environment.
+    pub fn nomad(mut self, nomad: bool) -> Layers {
+        self.nomad = nomad;
         self
     }
 
@@ -148,7 +156,10 @@ impl Layers {
             loading.config.serf.free_rpc_port_when_taken =
                 !loading.origins.contains_key("serf.rpc_addr");
         }
-        let variable = |name: &str| self.proxy_variables.get(name).cloned();
+        let variable = |name: &str| self.foreign_variables.get(name).cloned();
+        if self.nomad {
+            loading.add_nomad_variables(variable);
+        }
         match loading.config.delivery.read_proxy_variables(variable) {
             Ok(warning) => loading.warnings.extend(warning),
             Err(error) => {
@@ -225,6 +236,25 @@ impl Loading {
                 self.origins.insert(setting.name.to_owned(), origin);
             }
             Err(sentence) => self.problems.push(origin.problem(raw.explain(sentence))),
+        }
+    }
+
+    /// Fills the settings of `[nomad]` that no layer has set.
+    fn add_nomad_variables(&mut self, variable: impl Fn(&str) -> Option<String>) {
+        let origin = Origin::Flag("--nomad".to_owned());
+        let is_set = |name: &str| self.origins.contains_key(name);
+        let (nomad, own_address) = (&mut self.config.nomad, self.config.http.address);
+        match nomad.fill_from_variables(variable, is_set, own_address) {
+            Ok(filled) => {
+                for name in filled {
+                    self.origins.insert(name.to_owned(), origin.clone());
+                }
+            }
+            Err(error) => self.problems.push(origin.problem(error.to_string())),
+        }
+        if self.config.nomad.skips_verification {
+            let warning = "NOMAD_SKIP_VERIFY is set, so the agent accepts any certificate from Nomad";
+            self.warnings.push(warning.to_owned());
         }
     }
 

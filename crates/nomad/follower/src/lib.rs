@@ -17,6 +17,7 @@
 //! - An object counts as deleted only if the token could read it if it existed.
 
 mod change;
+mod command_variables;
 mod coverage;
 mod follower_config;
 mod gap;
@@ -33,6 +34,7 @@ mod stall;
 mod stream;
 mod tracker;
 
+pub use command_variables::VariablesError;
 pub use follower_config::FollowerConfig;
 pub use model::Nomad;
 pub use object_kind::{Absence, OBJECT_KINDS, ObjectKind};

@@ -52,7 +52,8 @@ section! {
     pub struct NomadConfig {
         /// Addresses of the agents of the Nomad cluster to follow. The leader uses one until it stops answering, then
         /// the next. Without an address, no cluster is followed. For a reverse proxy with basic authentication, write
-        /// `https://NAME:PASSWORD@HOST:PORT`.
+        /// `https://NAME:PASSWORD@HOST:PORT`. The flag `--nomad` takes the address and the credentials from the
+        /// environment variables of the `nomad` command instead.
         #[setting(Urls(ADDRESSES))]
         addresses: Vec<SecretUrl> = Vec::new(),
         /// ACL token, if Nomad's access control is enabled: a management token, or a token that may read jobs and nodes
@@ -101,10 +102,14 @@ section! {
     other_fields {
         /// `[nomad.clusters.NAME]`: further clusters by name. Their own `clusters` are empty.
         clusters: BTreeMap<String, NomadConfig>,
+        /// `NOMAD_HTTP_AUTH`, with the flag `--nomad`.
+        http_auth: Option<String>,
+        /// `NOMAD_SKIP_VERIFY`, with the flag `--nomad`.
+        skips_verification: bool,
     }
 }
 
-/// Omits the token.
+/// Omits the credentials.
 impl fmt::Debug for NomadConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("NomadConfig")
@@ -190,14 +195,14 @@ impl NomadConfig {
                 addresses: addresses.collect::<Result<_, _>>()?,
                 token: self.token.clone(),
                 token_file: self.token_file.clone(),
-                http_auth: None,
+                http_auth: self.http_auth.clone(),
                 region: region.cloned(),
                 tls: Tls {
                     ca_cert: self.tls_ca.clone(),
                     client_cert: self.tls_cert.clone(),
                     client_key: self.tls_key.clone(),
                     server_name: self.tls_server_name.clone(),
-                    skip_verify: false,
+                    skip_verify: self.skips_verification,
                 },
             },
             scope: Scope {

@@ -253,6 +253,8 @@ pub enum Verb {
 Examples:
   tidings agent --dev
   tidings agent --dev --demo
+  tidings agent --dev --kubernetes
+  tidings agent --dev --nomad
   tidings agent --config /etc/tidings --node n1
   tidings agent --http 127.0.0.1:0 --data-dir ./data
   tidings agent --server --bootstrap-expect 3 --join s1.example:7946")]

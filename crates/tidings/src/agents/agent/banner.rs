@@ -84,12 +84,12 @@ fn in_shell(path: &Path) -> String {
 pub fn render(
     agent: &Agent,
     dev: bool,
-    follows_kubernetes: bool,
+    follows_cluster: bool,
     protection: &Protection,
 ) -> String {
     let listening = agent.listening();
     if dev {
-        return render_dev(agent, follows_kubernetes, protection);
+        return render_dev(agent, follows_cluster, protection);
     }
     let url = listening.url();
     let data_dir = agent.data_dir().display();
@@ -111,7 +111,7 @@ pub fn render(
     text
 }
 
-fn render_dev(agent: &Agent, follows_kubernetes: bool, protection: &Protection) -> String {
+fn render_dev(agent: &Agent, follows_cluster: bool, protection: &Protection) -> String {
     let listening = agent.listening();
     let url = listening.url();
     let data_dir = agent.data_dir().display();
@@ -169,7 +169,7 @@ fn render_dev(agent: &Agent, follows_kubernetes: bool, protection: &Protection) 
         ""
     };
     // Few objects of a cluster are in the namespace `default`.
-    let namespace = if follows_kubernetes {
+    let namespace = if follows_cluster {
         " --namespace '*'"
     } else {
         ""

@@ -93,6 +93,11 @@ pub struct AgentArgs {
     #[arg(long)]
     pub kubernetes: bool,
 
+    /// Follow the Nomad cluster that the nomad command uses, with NOMAD_ADDR, NOMAD_TOKEN, NOMAD_CACERT and
+    /// its other variables; settings in the table nomad override them
+    #[arg(long)]
+    pub nomad: bool,
+
     /// Listen address that serves only deliveries to inboxes, so that the HTTP API need not be exposed
     #[arg(long, value_name = "ADDR")]
     pub inbox_listen: Option<String>,
@@ -107,7 +112,8 @@ impl AgentArgs {
     pub fn layers(&self) -> Layers {
         let mut layers = config_layers(&self.config)
             .dev(self.dev)
-            .demo(self.demo.is_demo);
+            .demo(self.demo.is_demo)
+            .nomad(self.nomad);
         let switch = |is_set: bool| is_set.then(|| "true".to_owned());
         let list = |all: &[String], separator| (!all.is_empty()).then(|| all.join(separator));
         let (server, kubernetes) = (switch(self.server), switch(self.kubernetes));
@@ -186,12 +192,14 @@ async fn serve(
     let reload = reloads(layers).context("cannot install signal handlers")?;
     let mut shutdown = std::pin::pin!(stop.stop());
     let protection = Protection::new(&loaded.config.http);
-    let follows_kubernetes = loaded.config.kubernetes.enabled == Some(true);
+    let nomad = &loaded.config.nomad;
+    let follows_nomad = !nomad.addresses.is_empty() || !nomad.clusters.is_empty();
+    let follows_cluster = follows_nomad || loaded.config.kubernetes.enabled == Some(true);
     let agent = tokio::select! {
         agent = Agent::start_with_logging(loaded.config, Some(logging)) => agent?,
         () = &mut shutdown => return Ok(()),
     };
-    let banner = banner::render(&agent, dev, follows_kubernetes, &protection);
+    let banner = banner::render(&agent, dev, follows_cluster, &protection);
     write_stdout(&banner);
     #[cfg(target_os = "linux")]
     crate::process::program_memory::keep_returning();
