@@ -124,20 +124,7 @@ fn render_dev(agent: &Agent, follows_cluster: bool, protection: &Protection) -> 
     if !agent.unavailable_addresses().is_empty() {
         text.push('\n');
     }
-    // Clients connect to the default address without TIDINGS_ADDR.
-    let is_protected = protection.is_set(listening);
-    let client = match listening.http == HTTP_ADDRESS_DEFAULT || is_protected {
-        true => "tidings".to_owned(),
-        false => format!("TIDINGS_ADDR={url} tidings"),
-    };
-    let mut variables = String::new();
-    if is_protected {
-        for further in protection.further_variables(listening) {
-            variables.push_str(&format!("  # set {further}\n"));
-        }
-        let known = protection.variables(listening);
-        variables.push_str(&format!("  export {known}\n"));
-    }
+    let introduction = introduce_commands(listening, agent.unavailable_addresses(), protection);
     let version = env!("CARGO_PKG_VERSION");
     let node = &listening.node;
     let line = |name, address: Option<SocketAddr>| {
@@ -147,7 +134,7 @@ fn render_dev(agent: &Agent, follows_cluster: bool, protection: &Protection) -> 
     let pool = line("pool", listening.gossip);
     let inboxes = line("inbox", listening.inboxes);
     let (rpc, members) = match listening.serf_rpc {
-        Some(rpc) => (format!("  serf  {rpc}\n"), format!("  {client} members\n")),
+        Some(rpc) => (format!("  serf  {rpc}\n"), "  tidings members\n"),
         None => Default::default(),
     };
     let (socket, emit) = match listening.sockets.last() {
@@ -189,13 +176,11 @@ fn render_dev(agent: &Agent, follows_cluster: bool, protection: &Protection) -> 
          {socket}\
          \x20 data  {data_dir}{deleted}\n\
          \n\
-         Try these commands in another terminal:\n\
-         \n\
-         {variables}\
-         \x20 {client} stream{namespace}\n\
-         \x20 {client} publish Deploy Started --key web --payload '{{\"version\":7}}'\n\
+         {introduction}\
+         \x20 tidings stream{namespace}\n\
+         \x20 tidings publish Deploy Started --key web --payload '{{\"version\":7}}'\n\
          {emit}\
-         \x20 {client} status\n\
+         \x20 tidings status\n\
          {members}\
          \n\
          Press Ctrl-C to stop.\n"
@@ -203,9 +188,60 @@ fn render_dev(agent: &Agent, follows_cluster: bool, protection: &Protection) -> 
     text
 }
 
+/// The lines before the commands to try: what a terminal needs so that its commands reach this agent.
+fn introduce_commands(
+    listening: &Listening,
+    unavailable: &[SocketAddr],
+    protection: &Protection,
+) -> String {
+    let mut text = String::new();
+    if unavailable.contains(&HTTP_ADDRESS_DEFAULT) {
+        text.push_str(&format!(
+            "Warning: another program, probably another tidings agent, listens on {HTTP_ADDRESS_DEFAULT}.\n\
+             Commands go to that program, unless you run the export line below in each terminal.\n\n"
+        ));
+    }
+    text.push_str("Try these commands in another terminal:\n\n");
+    // Clients connect to the default address without TIDINGS_ADDR.
+    if listening.http != HTTP_ADDRESS_DEFAULT || protection.is_set(listening) {
+        for further in protection.further_variables(listening) {
+            text.push_str(&format!("  # set {further}\n"));
+        }
+        text.push_str(&format!("  export {}\n", protection.variables(listening)));
+    }
+    text
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn second_agent_warns_that_commands_go_to_the_first() {
+        let introduce = |http: SocketAddr, unavailable: &[SocketAddr]| {
+            let listening = Listening {
+                http,
+                https: false,
+                inboxes: None,
+                peer: None,
+                gossip: None,
+                serf_rpc: None,
+                sockets: Vec::new(),
+                gluster: Vec::new(),
+                pid: 42,
+                node: "n1".to_owned(),
+            };
+            introduce_commands(&listening, unavailable, &Protection::default())
+        };
+        let heading = "Try these commands in another terminal:\n\n";
+        assert_eq!(introduce(HTTP_ADDRESS_DEFAULT, &[]), heading);
+        let other = SocketAddr::from(([127, 0, 0, 1], 40000));
+        let export = format!("{heading}  export TIDINGS_ADDR=http://127.0.0.1:40000\n");
+        assert_eq!(introduce(other, &[]), export);
+        let second = introduce(other, &[HTTP_ADDRESS_DEFAULT]);
+        assert!(second.contains("Commands go to that program"), "{second}");
+        assert!(second.ends_with(&export), "{second}");
+    }
 
     #[test]
     fn paths_are_quoted_for_a_shell() {
