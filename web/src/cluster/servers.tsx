@@ -6,6 +6,7 @@ import { usePolling } from "../api/polling";
 import { Badge, type Column, PolledContent, Table } from "../controls/table";
 import { formatCount } from "../text/count";
 import { truncate } from "../text/escape";
+import { formatDuration } from "../text/moment";
 
 interface Server {
   Name: string;
@@ -55,7 +56,7 @@ export function Servers({ api }: { api: Api }): JSX.Element {
                 LastContactMs === null ? (
                   "–"
                 ) : LastContactMs > LAST_CONTACT_MS_MAX ? (
-                  <Badge kind="bad">{Math.round(LastContactMs / 1000)} s ago</Badge>
+                  <Badge kind="bad">{formatDuration(LastContactMs)} ago</Badge>
                 ) : (
                   `${LastContactMs} ms ago`
                 ),

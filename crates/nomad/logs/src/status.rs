@@ -1,8 +1,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tidings_telemetry::prometheus::Exposition;
+use tidings_text::go_format::GoDuration;
 
 use crate::Error;
 use crate::data_lock::DataLock;
@@ -103,6 +105,11 @@ const STATUS_AGE_MS_MAX: u64 = 20_000;
 /// How old the latest list may be if no event stream is open.
 const LIST_AGE_MS_MAX: u64 = 120_000;
 
+/// The length of an outage, which can be days: `7s`, `26h3m10s`.
+fn whole_seconds(millis: u64) -> GoDuration {
+    GoDuration(Duration::from_secs(millis / 1000))
+}
+
 impl ShipperStatus {
     /// Why lines do not arrive. `None` if they do, or if they are late for a short time only.
     fn problem(&self, now_ms: u64) -> Option<String> {
@@ -112,8 +119,8 @@ impl ShipperStatus {
         };
         match self.refused_files {
             _ if failing_ms > FAILURE_MS_MAX => Some(format!(
-                "the target has accepted no lines for {} s: {}",
-                failing_ms / 1000,
+                "the target has accepted no lines for {}: {}",
+                whole_seconds(failing_ms),
                 self.error
             )),
             _ if !self.file_error.is_empty() => Some(self.file_error.clone()),
@@ -182,8 +189,8 @@ impl CollectorStatus {
         }
         if age > STATUS_AGE_MS_MAX {
             return Some(format!(
-                "the collector has not saved its status for {} s: it hangs, has ended, or cannot write to its data directory",
-                age / 1000
+                "the collector has not saved its status for {}: it hangs, has ended, or cannot write to its data directory",
+                whole_seconds(age)
             ));
         }
         for error in [&self.write_error, &self.alloc_dir_error] {
@@ -211,7 +218,7 @@ impl CollectorStatus {
             _ if is_failing => Some(format!("cannot list the allocations: {}", self.nomad_error)),
             0 => Some("no response from Nomad since the start".to_owned()),
             _ if since > LIST_AGE_MS_MAX && !self.is_streaming => {
-                Some(format!("no response from Nomad for {} s", since / 1000))
+                Some(format!("no response from Nomad for {}", whole_seconds(since)))
             }
             _ => self.last_lines.as_ref()?.problem(now_ms),
         }

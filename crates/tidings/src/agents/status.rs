@@ -16,7 +16,7 @@ use tidings_event_handlers::{HandlerReport, ScriptOutcome};
 use crate::events::incident::count_open;
 use crate::process::exit_code::exit_code;
 use crate::terminal::output::{
-    self, Format, OutputArgs, Style, TerminalStyle, format_bytes, format_number, format_seconds,
+    self, Format, OutputArgs, Style, TerminalStyle, format_bytes, format_millis, format_number, format_seconds,
     pluralize,
 };
 use crate::terminal::printable::printable;
@@ -224,11 +224,11 @@ fn flatten(path: &str, value: &Value, facts: &mut Vec<(String, String)>) {
         Value::Bool(false) => "no".to_owned(),
         Value::String(text) => printable(text).into_owned(),
         Value::Number(number) => match number.as_u64() {
-            Some(bytes) if path.ends_with("bytes") => format_bytes(bytes),
+            Some(bytes) if path.ends_with("bytes") || path.ends_with("bytes max") => format_bytes(bytes),
             Some(seconds) if path.ends_with(" seconds") || path.ends_with(" s") => {
                 format_seconds(seconds)
             }
-            Some(millis) if path.ends_with(" ms") => format!("{} ms", format_number(millis)),
+            Some(millis) if path.ends_with(" ms") => format_millis(millis),
             Some(number) => format_number(number),
             None => number.to_string(),
         },
@@ -293,11 +293,11 @@ mod tests {
     #[test]
     fn indexes_of_the_history_have_a_section() {
         let status =
-            json!({ "HistoryIndex": { "Bytes": 2048, "UnindexedBytes": 337, "Failure": null } });
+            json!({ "HistoryIndex": { "Bytes": 2048, "UnindexedBytes": 337, "BytesMax": 4096, "Failure": null } });
         let health = Health { not_ready: None };
         assert_eq!(
             render(&status, &health, "h", TerminalStyle::PLAIN),
-            "h is ready\nhistory index\n  bytes            2.0 KiB\n  unindexed bytes  337 B\n"
+            "h is ready\nhistory index\n  bytes            2.0 KiB\n  bytes max        4.0 KiB\n  unindexed bytes  337 B\n"
         );
     }
 
@@ -341,6 +341,14 @@ mod tests {
             (90_000, "1 d 1 h"),
         ] {
             assert_eq!(format_seconds(seconds), text);
+        }
+    }
+
+    #[test]
+    fn printed_durations_are_valid_input() {
+        for (millis, text) in [(9_999, "9,999 ms"), (70_000, "1 min 10 s"), (259_200_000, "3 d")] {
+            assert_eq!(format_millis(millis), text);
+            assert_eq!(crate::options::time_span::parse_millis(text), Ok(millis));
         }
     }
 

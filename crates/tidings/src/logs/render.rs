@@ -9,7 +9,7 @@ use tidings_encoding::Timestamp;
 use tidings_logs::direct::ShipperStatus;
 use tidings_logs::{CollectorStatus, FileChange, Imported, LastLinesStatus, Plan};
 
-use crate::terminal::output::pluralize;
+use crate::terminal::output::{format_seconds, pluralize};
 use crate::terminal::printable::printable;
 use crate::terminal::table::Table;
 
@@ -96,8 +96,8 @@ pub fn status(status: &CollectorStatus, now: u64) -> String {
         "disconnected; polling the list of tasks"
     };
     let _ = writeln!(text, "health       {health}");
-    let age = now.saturating_sub(status.saved_at) / 1000;
-    let _ = writeln!(text, "updated      {age} s ago");
+    let age = format_seconds(now.saturating_sub(status.saved_at) / 1000);
+    let _ = writeln!(text, "updated      {age} ago");
     let _ = writeln!(text, "node         {}", printable(&status.node_id));
     let _ = writeln!(text, "events       {events}");
     let _ = writeln!(

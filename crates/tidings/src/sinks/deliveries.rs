@@ -5,7 +5,7 @@ use tidings_api_types::deliveries::{Deliveries, DeliveryStatus};
 use tidings_client::Client;
 
 use crate::sinks::webhook::render::{NO_WEBHOOKS, state};
-use crate::terminal::output::{OutputArgs, TerminalStyle, format_index, format_number};
+use crate::terminal::output::{OutputArgs, TerminalStyle, format_index, format_number, format_seconds};
 use crate::terminal::table::Table;
 
 pub async fn run(output: OutputArgs, client: Client) -> anyhow::Result<()> {
@@ -19,7 +19,7 @@ pub fn format_lag(delivery: &DeliveryStatus) -> String {
     let frames = format_number(delivery.summary.lag);
     match delivery.lag_s {
         0 => frames,
-        seconds => format!("{frames} ({seconds} s)"),
+        seconds => format!("{frames} ({})", format_seconds(seconds)),
     }
 }
 
@@ -45,12 +45,12 @@ mod tests {
     #[test]
     fn deliveries_are_listed_as_a_table() {
         let delivery = json!({ "Name": "ops", "State": "failing", "Server": "s1", "Index": 7, "Lag": 3,
-            "LagS": 12, "Rate": 0, "Breaker": "open", "LastError": { "Time": "2026-11-22T07:45:47Z", "Error": "refused" } });
+            "LagS": 7200, "Rate": 0, "Breaker": "open", "LastError": { "Time": "2026-11-22T07:45:47Z", "Error": "refused" } });
         let response = serde_json::from_value(json!({ "Deliveries": [delivery] })).unwrap();
         assert_eq!(
             render(&response, TerminalStyle::PLAIN),
-            "NAME  STATE    SERVER  INDEX  BEHIND    RATE  BREAKER  LAST ERROR\n\
-             ops   failing  s1      7      3 (12 s)  0/s   open     refused\n"
+            "NAME  STATE    SERVER  INDEX  BEHIND   RATE  BREAKER  LAST ERROR\n\
+             ops   failing  s1      7      3 (2 h)  0/s   open     refused\n"
         );
     }
 }

@@ -193,6 +193,14 @@ pub fn format_seconds(seconds: u64) -> String {
     }
 }
 
+/// A duration that is usually short: in milliseconds below ten seconds, and otherwise as [`format_seconds`].
+pub fn format_millis(millis: u64) -> String {
+    match millis {
+        0..10_000 => format!("{} ms", format_number(millis)),
+        _ => format_seconds(millis / 1000),
+    }
+}
+
 /// A number of bytes in binary units.
 pub fn format_bytes(bytes: u64) -> String {
     const UNITS: [&str; 6] = ["KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];

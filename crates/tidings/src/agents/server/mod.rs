@@ -6,7 +6,7 @@ use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 use tidings_client::{Client, Server};
 
-use crate::terminal::output::{OutputArgs, Style, TerminalStyle, format_number};
+use crate::terminal::output::{OutputArgs, Style, TerminalStyle, format_millis, format_number};
 use crate::terminal::printable::printable;
 use crate::terminal::table::{Table, non_empty};
 
@@ -149,13 +149,6 @@ pub fn render(servers: &[Server], terminal: TerminalStyle) -> String {
         .render()
 }
 
-fn format_millis(millis: u64) -> String {
-    match millis {
-        0..10_000 => format!("{millis} ms"),
-        _ => format!("{} s", format_number(millis / 1000)),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -179,7 +172,7 @@ mod tests {
             ),
             "NAME      ROLE            HTTP  PEER           LAST CONTACT  LOG INDEX  ID\n\
              s1        voter (leader)  -     10.0.0.1:7481  -             4,711      12\n\
-             s2\\u{1b}  voter           -     10.0.0.1:7481  70 s          4,711      12\n"
+             s2\\u{1b}  voter           -     10.0.0.1:7481  1 min 10 s    4,711      12\n"
         );
     }
 }

@@ -22,7 +22,7 @@ use super::palette::{FAINT, color};
 use crate::sinks::deliveries::format_lag;
 use crate::sinks::webhook::render::NO_WEBHOOKS;
 use crate::terminal::local_time::in_zone;
-use crate::terminal::output::format_number;
+use crate::terminal::output::{format_millis, format_number};
 use crate::terminal::printable::{escaped, printable};
 
 /// The heading and the width of a column.
@@ -287,15 +287,12 @@ fn server(server: &Server, newest: u64) -> Cells {
         true => cell("leader", Style::new().green()),
         false => cell(&server.role, PLAIN),
     };
-    let contact = server.last_contact_ms.map(format_number);
     vec![
         cell(&server.name, BOLD),
         role,
         number(server.matched).into(),
         number(server.matched.map(|matched| newest - matched)).into(),
-        contact
-            .map_or("–".to_owned(), |millis| format!("{millis} ms"))
-            .into(),
+        server.last_contact_ms.map_or("–".to_owned(), format_millis).into(),
         cell(&server.http, FAINT),
     ]
 }

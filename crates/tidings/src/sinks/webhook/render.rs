@@ -1,12 +1,14 @@
 //! Formats webhooks, dead letters and tests as text.
 
 use std::fmt::{Display, Write as _};
+use std::time::Duration;
 
 use tidings_api_types::Extensible::Known;
 use tidings_api_types::webhooks::{
     Attempt, Attempts, DeadLetter, GIVE_UP_TRIES, Owner, WebhookDetails, WebhookState,
     WebhookSummary, WebhookTestResult, WebhookTested, Webhooks,
 };
+use tidings_text::notation::format_duration;
 
 use crate::terminal::output::{Style, TerminalStyle, format_index, format_number};
 use crate::terminal::printable::{escaped, printable};
@@ -43,7 +45,8 @@ pub fn one(webhook: &WebhookDetails, terminal: TerminalStyle) -> String {
     let summary = &webhook.summary;
     let number = |number: u64| Some(format_number(number));
     let unless = |usual: u64, value: u64| number(value).filter(|_| value != usual);
-    let seconds = |seconds: u64| Some(format!("{} s", format_number(seconds)));
+    // Exact, and in the syntax of the flags that set these durations.
+    let seconds = |seconds: u64| Some(format_duration(Duration::from_secs(seconds)));
     let tries = webhook.give_up_tries.unwrap_or(GIVE_UP_TRIES).into();
     let fields = [
         ("url", Some(summary.url.clone())),
@@ -280,7 +283,7 @@ mod tests {
         // It lacks Owner and GiveUpTries, and has an unknown format and field.
         let webhook = json!({ "Name": "ops", "Url": "http://a", "State": "paused", "Format": "later", "Later": 1,
             "Topics": [], "Namespace": "*", "Secret": "(set)", "Headers": { "a": "(set)", "b": "(set)" }, "Batch": 1,
-            "Lanes": 8, "Rate": 0, "TimeoutS": 30, "GiveUpAfterS": 3600, "GiveUpOn": [404], "Index": 7, "Lag": 0 });
+            "Lanes": 8, "Rate": 0, "TimeoutS": 30, "GiveUpAfterS": 259_200, "GiveUpOn": [404], "Index": 7, "Lag": 0 });
         let expected = [
             "ops is paused",
             "  url              http://a",
@@ -290,8 +293,8 @@ mod tests {
             "  secret           (set)",
             "  headers          a, b",
             "  lanes            8",
-            "  timeout          30 s",
-            "  gives up after   3,600 s",
+            "  timeout          30s",
+            "  gives up after   3d",
             "  gives up on      404",
             "  delivered up to  7",
             "  frames behind    0",
