@@ -106,15 +106,40 @@ fn add_outcome(summary: &mut Description, rollout: &Rollout) {
             pluralize(rollout.warnings, "warning", "warnings")
         );
     }
-    // The title of a request does not mention a rollout, and an arrow would read as a change of the object's state.
     let is_request = summary
         .rollout
         .as_ref()
         .is_some_and(|it| it.step == RolloutStep::REQUEST);
-    let link = if is_request { "· rollout" } else { "→" };
-    let start = [format!("{} {link} {outcome}", summary.title), events];
+    let start = [headline(&summary.title, is_request, &outcome), events];
     summary.sentence = [&start[..], &summary.details[..]].concat().join(" · ");
     if rollout.outcome == RolloutOutcome::Failed {
         summary.severity = Severity::Error;
+    }
+}
+
+/// The title of a rollout's first event, with the outcome. The title of a request does not mention a rollout. It ends
+/// with the object's state before the rollout, such as `pending`, which would contradict the outcome.
+fn headline(title: &str, is_request: bool, outcome: &str) -> String {
+    if !is_request {
+        return format!("{title} → {outcome}");
+    }
+    let object = title.rsplit_once(": ").map_or(title, |(object, _)| object);
+    format!("{object}: rollout {outcome}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn outcome_replaces_the_state_in_the_title_of_a_request() {
+        for (title, is_request, expected) in [
+            ("Job web: pending", true, "Job web: rollout in progress"),
+            ("Job a: b: running", true, "Job a: b: rollout in progress"),
+            ("Job web", true, "Job web: rollout in progress"),
+            ("Deployment web: rollout started", false, "Deployment web: rollout started → in progress"),
+        ] {
+            assert_eq!(headline(title, is_request, "in progress"), expected);
+        }
     }
 }
