@@ -253,7 +253,8 @@ impl Loading {
             Err(error) => self.problems.push(origin.problem(error.to_string())),
         }
         if self.config.nomad.skips_verification {
-            let warning = "NOMAD_SKIP_VERIFY is set, so the agent accepts any certificate from Nomad";
+            let warning =
+                "NOMAD_SKIP_VERIFY is set, so the agent accepts any certificate from Nomad";
             self.warnings.push(warning.to_owned());
         }
     }

@@ -5,7 +5,10 @@ use std::path::PathBuf;
 use tidings_agent::{Config, Layers};
 
 const VARIABLES: [(&str, &str); 10] = [
-    ("NOMAD_ADDR", "https://ops:hunter2@127.0.0.1:1, https://127.0.0.1:2"),
+    (
+        "NOMAD_ADDR",
+        "https://ops:hunter2@127.0.0.1:1, https://127.0.0.1:2",
+    ),
     ("NOMAD_TOKEN", "s3cret"),
     ("NOMAD_REGION", "eu"),
     ("NOMAD_NAMESPACE", "shop"),
@@ -19,11 +22,18 @@ const VARIABLES: [(&str, &str); 10] = [
 
 fn layers(variables: &[(&str, &str)]) -> Layers {
     let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
-    Layers::new().environment(variables.iter().map(owned)).nomad(true)
+    Layers::new()
+        .environment(variables.iter().map(owned))
+        .nomad(true)
 }
 
 fn addresses(config: &Config) -> Vec<&str> {
-    config.nomad.addresses.iter().map(|it| it.reveal()).collect()
+    config
+        .nomad
+        .addresses
+        .iter()
+        .map(|it| it.reveal())
+        .collect()
 }
 
 #[test]
@@ -62,7 +72,10 @@ fn variables_fill_the_section_and_secrets_stay_hidden() {
     assert!(nomad.skips_verification);
     let shown = format!("{} {:?} {nomad:?}", loaded.explain(), loaded.warnings);
     assert!(shown.contains("NOMAD_SKIP_VERIFY is set"), "{shown}");
-    assert!(!shown.contains("hunter") && !shown.contains("s3cret"), "{shown}");
+    assert!(
+        !shown.contains("hunter") && !shown.contains("s3cret"),
+        "{shown}"
+    );
 }
 
 #[test]
@@ -88,12 +101,23 @@ fn settings_of_tidings_override_the_variables() {
 #[test]
 fn invalid_address_and_the_agents_own_are_rejected() {
     for (address, expected) in [
-        ("ftp://ops:hunter2@127.0.0.1", "flag --nomad: cannot use NOMAD_ADDR"),
+        (
+            "ftp://ops:hunter2@127.0.0.1",
+            "flag --nomad: cannot use NOMAD_ADDR",
+        ),
         ("http://127.0.0.1:7480", "the address of this agent"),
         ("http://localhost:7480/", "the address of this agent"),
     ] {
-        let error = layers(&[("NOMAD_ADDR", address)]).load().unwrap_err().to_string();
-        assert!(error.contains(expected) && !error.contains("hunter2"), "{error}");
+        let error = layers(&[("NOMAD_ADDR", address)])
+            .load()
+            .unwrap_err()
+            .to_string();
+        assert!(
+            error.contains(expected) && !error.contains("hunter2"),
+            "{error}"
+        );
     }
-    layers(&[("NOMAD_ADDR", "http://127.0.0.2:7480")]).load().unwrap();
+    layers(&[("NOMAD_ADDR", "http://127.0.0.2:7480")])
+        .load()
+        .unwrap();
 }

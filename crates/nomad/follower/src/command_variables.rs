@@ -36,7 +36,8 @@ impl NomadConfig {
         own_address: SocketAddr,
     ) -> Result<Vec<&'static str>, VariablesError> {
         let needs_address = self.addresses.is_empty();
-        let variable = |name: &str| variable(name).filter(|_| needs_address || name != ADDRESS_VARIABLE);
+        let variable =
+            |name: &str| variable(name).filter(|_| needs_address || name != ADDRESS_VARIABLE);
         let client = ClientConfig::from_variables(&variable).map_err(VariablesError::Invalid)?;
         if let Some(own) = client.addresses.iter().find(|it| leads_to(it, own_address)) {
             return Err(VariablesError::OwnAddress(own.clone()));
@@ -56,7 +57,10 @@ impl NomadConfig {
             is_filled
         };
         let tls = client.tls;
-        if fills("nomad.token", client.token.is_some() && self.token_file.is_none()) {
+        if fills(
+            "nomad.token",
+            client.token.is_some() && self.token_file.is_none(),
+        ) {
             self.token = client.token;
         }
         if fills("nomad.regions", client.region.is_some()) {
@@ -89,6 +93,7 @@ fn leads_to(address: &Address, listening: SocketAddr) -> bool {
         "localhost" => Some(IpAddr::V4(Ipv4Addr::LOCALHOST)),
         host => host.parse().ok(),
     };
-    let is_own = |ip: IpAddr| ip == listening.ip() || (ip.is_loopback() && listening.ip().is_unspecified());
+    let is_own =
+        |ip: IpAddr| ip == listening.ip() || (ip.is_loopback() && listening.ip().is_unspecified());
     *port == listening.port() && ip.is_some_and(is_own)
 }

@@ -217,9 +217,10 @@ impl CollectorStatus {
         match self.listed_at {
             _ if is_failing => Some(format!("cannot list the allocations: {}", self.nomad_error)),
             0 => Some("no response from Nomad since the start".to_owned()),
-            _ if since > LIST_AGE_MS_MAX && !self.is_streaming => {
-                Some(format!("no response from Nomad for {}", whole_seconds(since)))
-            }
+            _ if since > LIST_AGE_MS_MAX && !self.is_streaming => Some(format!(
+                "no response from Nomad for {}",
+                whole_seconds(since)
+            )),
             _ => self.last_lines.as_ref()?.problem(now_ms),
         }
     }

@@ -137,7 +137,11 @@ mod tests {
             ("Job web: pending", true, "Job web: rollout in progress"),
             ("Job a: b: running", true, "Job a: b: rollout in progress"),
             ("Job web", true, "Job web: rollout in progress"),
-            ("Deployment web: rollout started", false, "Deployment web: rollout started → in progress"),
+            (
+                "Deployment web: rollout started",
+                false,
+                "Deployment web: rollout started → in progress",
+            ),
         ] {
             assert_eq!(headline(title, is_request, "in progress"), expected);
         }

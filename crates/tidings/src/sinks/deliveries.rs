@@ -5,7 +5,9 @@ use tidings_api_types::deliveries::{Deliveries, DeliveryStatus};
 use tidings_client::Client;
 
 use crate::sinks::webhook::render::{NO_WEBHOOKS, state};
-use crate::terminal::output::{OutputArgs, TerminalStyle, format_index, format_number, format_seconds};
+use crate::terminal::output::{
+    OutputArgs, TerminalStyle, format_index, format_number, format_seconds,
+};
 use crate::terminal::table::Table;
 
 pub async fn run(output: OutputArgs, client: Client) -> anyhow::Result<()> {

@@ -81,12 +81,7 @@ fn in_shell(path: &Path) -> String {
 }
 
 /// The addresses of the agent, the variables that its clients need, and with `--dev` commands to try.
-pub fn render(
-    agent: &Agent,
-    dev: bool,
-    follows_cluster: bool,
-    protection: &Protection,
-) -> String {
+pub fn render(agent: &Agent, dev: bool, follows_cluster: bool, protection: &Protection) -> String {
     let listening = agent.listening();
     if dev {
         return render_dev(agent, follows_cluster, protection);

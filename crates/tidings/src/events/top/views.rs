@@ -292,7 +292,10 @@ fn server(server: &Server, newest: u64) -> Cells {
         role,
         number(server.matched).into(),
         number(server.matched.map(|matched| newest - matched)).into(),
-        server.last_contact_ms.map_or("–".to_owned(), format_millis).into(),
+        server
+            .last_contact_ms
+            .map_or("–".to_owned(), format_millis)
+            .into(),
         cell(&server.http, FAINT),
     ]
 }

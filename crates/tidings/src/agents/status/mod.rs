@@ -1,5 +1,7 @@
 //! `tidings status`: shows the status of an agent.
 
+mod problems;
+
 use std::fmt::Write as _;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -9,22 +11,21 @@ use clap::Args;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 use tidings_api_types::status::AgentStatus;
-use tidings_api_types::status_sections::{HistoryIndexSection, RetentionSection};
 use tidings_client::{Client, Health, Server};
 use tidings_event_handlers::{HandlerReport, ScriptOutcome};
 
 use crate::events::incident::count_open;
 use crate::process::exit_code::exit_code;
 use crate::terminal::output::{
-    self, Format, OutputArgs, Style, TerminalStyle, format_bytes, format_millis, format_number, format_seconds,
-    pluralize,
+    self, Format, OutputArgs, Style, TerminalStyle, format_bytes, format_millis, format_number,
+    format_seconds, pluralize,
 };
 use crate::terminal::printable::printable;
 
 /// The status of an agent that reaches no leader must not wait for the incidents.
 const INCIDENTS_WAIT_MAX: Duration = Duration::from_millis(500);
-/// From this lag of the index on, questions are noticeably slower.
-const INDEX_LAG_SECONDS_MIN: u64 = 5;
+/// After more lines than these, the summary may have scrolled out of a terminal.
+const VISIBLE_LINES_MAX: usize = 20;
 
 /// The arguments of `tidings status`.
 #[derive(Args, Debug)]
@@ -45,20 +46,16 @@ pub async fn run(args: StatusArgs, client: Client) -> anyhow::Result<ExitCode> {
         Format::Json => format!("{}\n", status.as_value()),
         Format::Text => {
             let health = client.health().await.context("cannot get the health")?;
+            let open = tokio::time::timeout(INCIDENTS_WAIT_MAX, count_open(&client)).await;
+            let open = open.ok().flatten().unwrap_or(0);
             let terminal = TerminalStyle::for_stdout();
-            let text = render(status.as_value(), &health, &client.address(), terminal);
-            match tokio::time::timeout(INCIDENTS_WAIT_MAX, count_open(&client)).await {
-                Ok(Some(count @ 1..)) => {
-                    let open = pluralize(count, "incident is", "incidents are");
-                    let line = format!("{open} open: see `tidings incident list`");
-                    text.replacen(
-                        '\n',
-                        &format!("\n{}\n", terminal.paint(Style::Red, &line)),
-                        1,
-                    )
-                }
-                _ => text,
-            }
+            render(
+                status.as_value(),
+                &health,
+                open,
+                &client.address(),
+                terminal,
+            )
         }
     };
     output::print(&text)?;
@@ -84,8 +81,15 @@ fn readiness(health: &Health, address: &str, terminal: TerminalStyle) -> String 
     format!("{} is {ready}", terminal.paint(Style::Bold, address))
 }
 
-/// The readiness, then every field of the status under its own name, so that fields of later versions appear too.
-fn render(status: &Value, health: &Health, address: &str, terminal: TerminalStyle) -> String {
+/// A summary with the readiness and all problems, then every field of the status under its own name, so that fields of
+/// later versions appear too. A terminal gets the summary again at the end, where its user looks first.
+fn render(
+    status: &Value,
+    health: &Health,
+    open_incidents: u64,
+    address: &str,
+    terminal: TerminalStyle,
+) -> String {
     let mut facts = Vec::new();
     let mut sections = Vec::new();
     let mut servers_table = String::new();
@@ -129,27 +133,12 @@ fn render(status: &Value, health: &Health, address: &str, terminal: TerminalStyl
     }
     let all_facts = sections.iter().flat_map(|(_, facts)| facts).chain(&facts);
     let width = all_facts.map(|(name, _)| name.len()).max().unwrap_or(0);
-    let mut text = readiness(health, address, terminal) + "\n";
+    let mut summary = readiness(health, address, terminal) + "\n";
     let known = AgentStatus::deserialize(status).unwrap_or_default();
-    // The agent stays ready, but its disk fills.
-    let archive = known.archive();
-    if archive.is_some_and(|archive| archive.failure.is_some() || archive.state == "failing") {
-        let warning = "its archive is failing: see the section archive";
-        let _ = writeln!(text, "{}", terminal.paint(Style::Red, warning));
+    for (style, line) in problems::list(&known, &sections, open_incidents) {
+        let _ = writeln!(summary, "{}", terminal.paint(style, &line));
     }
-    if known.section::<RetentionSection>().is_some() {
-        let warning = "its retention needs attention: see the section retention";
-        let _ = writeln!(text, "{}", terminal.paint(Style::Red, warning));
-    }
-    let index = known.section::<HistoryIndexSection>();
-    if let Some(index) = index.filter(|it| it.lag_seconds >= INDEX_LAG_SECONDS_MIN) {
-        let warning = format!(
-            "its index is behind by {} and {}: searches and counts are slower until it has caught up",
-            format_seconds(index.lag_seconds),
-            format_bytes(index.unindexed_bytes)
-        );
-        let _ = writeln!(text, "{}", terminal.paint(Style::Yellow, &warning));
-    }
+    let mut text = summary.clone();
     text += &facts_text(&facts, width, terminal);
     for (name, facts) in &sections {
         let _ = writeln!(text, "{}", terminal.paint(Style::Bold, name));
@@ -164,6 +153,9 @@ fn render(status: &Value, health: &Health, address: &str, terminal: TerminalStyl
         for line in servers_table.lines() {
             let _ = writeln!(text, "  {line}");
         }
+    }
+    if terminal.width.is_some() && text.lines().count() > VISIBLE_LINES_MAX {
+        let _ = write!(text, "\n{summary}");
     }
     text
 }
@@ -224,7 +216,9 @@ fn flatten(path: &str, value: &Value, facts: &mut Vec<(String, String)>) {
         Value::Bool(false) => "no".to_owned(),
         Value::String(text) => printable(text).into_owned(),
         Value::Number(number) => match number.as_u64() {
-            Some(bytes) if path.ends_with("bytes") || path.ends_with("bytes max") => format_bytes(bytes),
+            Some(bytes) if path.ends_with("bytes") || path.ends_with("bytes max") => {
+                format_bytes(bytes)
+            }
             Some(seconds) if path.ends_with(" seconds") || path.ends_with(" s") => {
                 format_seconds(seconds)
             }
@@ -276,7 +270,7 @@ mod tests {
         });
         let health = Health { not_ready: None };
         assert_eq!(
-            render(&status, &health, "http://h:1", TerminalStyle::PLAIN),
+            render(&status, &health, 0, "http://h:1", TerminalStyle::PLAIN),
             "http://h:1 is ready\n  last contact   12 ms\n  node           n1\\u{1b}[2J\n  uptime         1 h 1 min\nlog\n  first          1\n  last           12,345\nsettings\n  retention age  7 d\nstorage\n  history bytes  4.8 MiB\nservers\n  NAME  ROLE            HTTP  PEER  LAST CONTACT  LOG INDEX  ID\n  n1    voter (leader)  -     -     -             -          7\n"
         );
     }
@@ -285,18 +279,17 @@ mod tests {
     fn index_that_is_behind_is_announced_with_its_lag() {
         let status = json!({ "HistoryIndex": { "UnindexedBytes": 1 << 30, "LagSeconds": 40 } });
         let health = Health { not_ready: None };
-        let text = render(&status, &health, "h", TerminalStyle::PLAIN);
+        let text = render(&status, &health, 0, "h", TerminalStyle::PLAIN);
         let expected = "h is ready\nits index is behind by 40 s and 1.0 GiB: searches and counts";
         assert!(text.starts_with(expected), "{text}");
     }
 
     #[test]
     fn indexes_of_the_history_have_a_section() {
-        let status =
-            json!({ "HistoryIndex": { "Bytes": 2048, "UnindexedBytes": 337, "BytesMax": 4096, "Failure": null } });
+        let status = json!({ "HistoryIndex": { "Bytes": 2048, "UnindexedBytes": 337, "BytesMax": 4096, "Failure": null } });
         let health = Health { not_ready: None };
         assert_eq!(
-            render(&status, &health, "h", TerminalStyle::PLAIN),
+            render(&status, &health, 0, "h", TerminalStyle::PLAIN),
             "h is ready\nhistory index\n  bytes            2.0 KiB\n  bytes max        4.0 KiB\n  unindexed bytes  337 B\n"
         );
     }
@@ -306,9 +299,97 @@ mod tests {
         let health = Health { not_ready: None };
         for (failure, is_reported) in [(json!("denied"), true), (Value::Null, false)] {
             let status = json!({ "Archive": { "Failure": failure } });
-            let text = render(&status, &health, "h", TerminalStyle::PLAIN);
+            let text = render(&status, &health, 0, "h", TerminalStyle::PLAIN);
             let start = "h is ready\nits archive is failing";
             assert_eq!(text.starts_with(start), is_reported, "{text}");
+        }
+    }
+
+    /// The lines between the readiness and the field `Node`.
+    fn problems_of(status: &Value, open_incidents: u64) -> Vec<String> {
+        let health = Health { not_ready: None };
+        let text = render(status, &health, open_incidents, "h", TerminalStyle::PLAIN);
+        let head = text.lines().take_while(|it| !it.starts_with("  node"));
+        head.skip(1).map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn problems_of_all_sections_are_named_at_the_top() {
+        let status = json!({
+            "Node": "s1",
+            "Role": "leader",
+            "Archive": { "SnapshotFailure": "denied" },
+            "Certificates": [{ "Name": "http", "Warning": "it expires today" }],
+            "Compression": { "Failure": "disk full" },
+            "Gluster": { "NotStored": "no leader", "Problem": null },
+            "Incidents": { "Tracking": "tracking is switched off" },
+            "Kubernetes": [{ "Name": "berlin", "LastLines": { "Problem": "forbidden" } }],
+            "Nomad": [{ "Name": "", "Problem": "cannot connect\u{1b}" }, { "Name": "oslo", "Problem": null }],
+            "NotJoined": [{ "Name": "a:1", "Reason": "refused" }],
+            "Relay": { "NotReached": "no server answers" },
+            "Retention": { "Pending": "1 day is deleted" },
+            "Servers": [
+                { "Id": "1", "Name": "s1", "Role": "voter", "Leader": true, "LastContactMs": 0 },
+                { "Id": "2", "Name": "s2", "Role": "voter", "Leader": false, "LastContactMs": 70_000 },
+                { "Id": "3", "Name": "s3", "Role": "voter", "Leader": false, "LastContactMs": 50 },
+                { "Id": "4", "Name": "s4", "Role": "voter", "Leader": false },
+            ],
+            "Spool": { "Failed": "read-only disk" },
+            "Webhooks": { "Count": 3, "Failing": ["a", "b"], "Paused": ["c"] },
+        });
+        let expected = [
+            "2 incidents are open: see `tidings incident list`",
+            "its archive is failing: denied",
+            "problem in certificates http: it expires today",
+            "problem in compression: disk full",
+            "problem in gluster: no leader",
+            "its incidents are not current: tracking is switched off",
+            "problem in kubernetes berlin last lines: forbidden",
+            "problem in nomad: cannot connect\\u{1b}",
+            "it has not joined a:1: refused",
+            "problem in relay: no server answers",
+            "its retention needs attention: 1 day is deleted",
+            "problem in spool: read-only disk",
+            "failing webhooks: a, b; see `tidings deliveries`",
+            "it has had no contact with server s2 for 1 min 10 s",
+            "it has had no contact with server s4",
+        ];
+        assert_eq!(problems_of(&status, 2), expected);
+    }
+
+    #[test]
+    fn counters_and_healthy_sections_are_no_problems() {
+        let status = json!({
+            "Node": "s1",
+            "Role": "follower",
+            "Archive": { "State": "ok", "Failure": null, "FailedRequests": 3 },
+            "Incidents": { "Tracking": "ok" },
+            "Nomad": [{ "Name": "", "Gaps": 2, "Problem": null }],
+            "NotJoined": [],
+            "Pool": { "MembersFailed": 0 },
+            // Only the leader hears from all servers.
+            "Servers": [{ "Id": "2", "Name": "s2", "Role": "voter", "Leader": false }],
+            "Webhooks": { "Count": 1, "Failing": null },
+        });
+        assert_eq!(problems_of(&status, 0), Vec::<String>::new());
+    }
+
+    #[test]
+    fn long_status_repeats_the_summary_only_in_a_terminal() {
+        let mut status = json!({ "Nomad": [{ "Name": "", "Problem": "cannot connect" }] });
+        for number in 0..VISIBLE_LINES_MAX {
+            status[format!("Field{number}")] = number.into();
+        }
+        let health = Health { not_ready: None };
+        let summary = "h is ready\nproblem in nomad: cannot connect\n";
+        for width in [Some(80), None] {
+            let terminal = TerminalStyle {
+                colors: false,
+                width,
+            };
+            let text = render(&status, &health, 0, "h", terminal);
+            assert!(text.starts_with(summary), "{text}");
+            assert_eq!(text.ends_with(summary), width.is_some(), "{text}");
         }
     }
 
@@ -346,7 +427,11 @@ mod tests {
 
     #[test]
     fn printed_durations_are_valid_input() {
-        for (millis, text) in [(9_999, "9,999 ms"), (70_000, "1 min 10 s"), (259_200_000, "3 d")] {
+        for (millis, text) in [
+            (9_999, "9,999 ms"),
+            (70_000, "1 min 10 s"),
+            (259_200_000, "3 d"),
+        ] {
             assert_eq!(format_millis(millis), text);
             assert_eq!(crate::options::time_span::parse_millis(text), Ok(millis));
         }
