@@ -89,7 +89,7 @@ struct NodeArgs {
     /// Name of a server, and the host names and IP addresses at which others reach it (repeatable)
     #[arg(long = "server", value_name = "NAME[=HOST,…]", value_parser = parse_node)]
     servers: Vec<Node>,
-    /// The same for an agent that is not a server, or another client (repeatable)
+    /// Name of a relay or another client, and optionally its host names and IP addresses (repeatable)
     #[arg(long = "agent", value_name = "NAME[=HOST,…]", value_parser = parse_node)]
     agents: Vec<Node>,
 }

@@ -143,8 +143,8 @@ pub struct ListArgs {
     /// List only entries that match this CEL expression
     #[arg(long, value_name = "CEL", requires = "topic")]
     pub filter: Option<String>,
-    /// List the entries as they were at this index or time, such as 4711, 14:30, yesterday or 2h. If the history is too
-    /// short for some, names them, prints the others, and exits with 1
+    /// List the entries as they were at this index or time, such as 4711, 14:30, yesterday or 2h. If the history does
+    /// not reach back far enough for some entries, the command names these, prints the others, and exits with 1
     #[arg(long, value_name = "INDEX|TIME", requires = "topic", value_parser = parse_moment)]
     pub at: Option<Moment>,
     /// Number of entries per request

@@ -117,7 +117,7 @@ pub(super) static SECTION: Section = Section {
         Setting::new(
             "limits.buffered_bytes",
             &Field::new(|c| &mut c.buffered_bytes, Size(MIB..=64 * GIB)),
-            "[Memory for the bodies of all requests](../operating/operations.md#memory-for-requests), including the memory \
+            "[Memory for the bodies of all requests](details/memory.md#memory-for-requests), including the memory \
              for decompressing, parsing, validating and mapping them. When it is used up, or when a team or an inbox has \
              used up its share, the agent answers with 503 and `Retry-After`. Deliveries to inboxes whose signatures are \
              not verified yet have separate memory: half of this size, but at least 50 MiB.",

@@ -25,7 +25,7 @@ pub struct HideArgs {
     /// File with JSON, lines of JSON, YAML or any text; - is standard input
     #[arg(value_name = "FILE")]
     file: String,
-    /// Whose rules apply [default: kubernetes or nomad for their objects, and otherwise inboxes]
+    /// The source whose rules for hiding apply [default: kubernetes or nomad for their objects, and otherwise inboxes]
     #[arg(long, value_enum, value_name = "SOURCE")]
     source: Option<Source>,
     /// Configuration file or directory of the agent (repeatable); for last-lines, the file of the collector

@@ -18,7 +18,7 @@ pub struct VerifyArgs {
     /// Compare the histories of all servers line by line, and report the first frame that differs
     #[arg(long, conflicts_with = "data_dir")]
     pub cluster: bool,
-    /// Print a digest of the history; keep it elsewhere to check later that the history was not changed
+    /// Print the head, a digest of the whole history; keep it elsewhere to check later that the history was not changed
     #[arg(long, conflicts_with_all = ["cluster", "against"])]
     pub head: bool,
     /// Seal the newest part of the history first, so that the head covers all events until now

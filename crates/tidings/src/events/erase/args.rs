@@ -34,7 +34,7 @@ pub struct EraseArgs {
     /// Replace the text in this file wherever it occurs, also in keys; - reads standard input
     #[arg(long, value_name = "FILE")]
     pub text_file: Option<PathBuf>,
-    /// Why, for the audit log; do not quote what you erase
+    /// The reason, which the audit log records; do not quote the text that you erase
     #[arg(long, value_name = "WHY", required_unless_present = "dry_run")]
     pub reason: Option<String>,
     /// Do not ask for confirmation
@@ -63,7 +63,7 @@ pub struct EraseArgs {
 /// Verbs for erasures that have begun.
 #[derive(Debug, Subcommand)]
 pub enum EraseVerb {
-    /// List the erasures, or show how far one is
+    /// List the erasures, or show the progress of one
     #[command(
         visible_alias = "list",
         aliases = ["ls", "get", "show"],

@@ -31,10 +31,11 @@ pub struct ExplainArgs {
     /// The index of an event, as `tidings history` prints it, or an object such as Job:web or deployment/web
     #[arg(value_name = "INDEX|TOPIC:KEY", value_parser = parse_subject)]
     pub subject: Subject,
-    /// With an index: the Id of one of its events [default: the most severe]
+    /// If several events have this index: the Id of the one to explain [default: the most severe]
     #[arg(long, value_name = "ID")]
     pub id: Option<String>,
-    /// With an index: list the other changes of this time in full; causes are from the last day [default: 30m]
+    /// With an index: list all other changes within this time before the event. Causes are searched in the last day
+    /// regardless [default: 30m]
     #[arg(long, value_name = "DURATION", value_parser = parse_millis)]
     pub window: Option<u64>,
     /// With an object: only states from this time on, such as 2h or yesterday

@@ -58,7 +58,7 @@ The JSON has a line with the incident for each of them, and for each change.")]
         after_help = "Examples:\n  tidings incident note 7 'Rolled back to 2.7.1, watching the queue'"
     )]
     Note(NoteArgs),
-    /// Confirm a cause, which then stays the first one
+    /// Confirm a cause, so that it stays first in the incident's list
     #[command(after_help = "\
 Examples:
   tidings incident confirm 7

@@ -14,7 +14,7 @@ use crate::terminal::output::OutputArgs;
 /// Verbs for inboxes.
 #[derive(Debug, Subcommand)]
 pub enum InboxVerb {
-    /// Add an inbox, and print its address, its secret and the lines for the sender
+    /// Add an inbox, and print its address, its secret and the configuration for the sender
     #[command(
         visible_alias = "create",
         after_help = "\
@@ -53,7 +53,7 @@ Examples:
         after_help = "Examples:\n  tidings inbox rm ci"
     )]
     Rm(NameArgs),
-    /// Show what a body would become, and store nothing
+    /// Show the events that a body would become, without storing them
     #[command(after_help = "\
 Examples:
   tidings inbox try alerts notification.json
