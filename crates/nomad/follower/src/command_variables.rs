@@ -38,7 +38,7 @@ impl NomadConfig {
         let needs_address = self.addresses.is_empty();
         let variable =
             |name: &str| variable(name).filter(|_| needs_address || name != ADDRESS_VARIABLE);
-        let client = ClientConfig::from_variables(&variable).map_err(VariablesError::Invalid)?;
+        let client = ClientConfig::from_variables(variable).map_err(VariablesError::Invalid)?;
         if let Some(own) = client.addresses.iter().find(|it| leads_to(it, own_address)) {
             return Err(VariablesError::OwnAddress(own.clone()));
         }
