@@ -39,7 +39,7 @@ use super::{
 use crate::{
     data_dir::{rebuild, space::DiskSpace},
     engine::{
-        codec::{self, SnapshotHead},
+        codec::{self, SnapshotHead}, runtime::yield_to_ready_tasks,
         type_config::{EntryId, LogEntry, Outcomes, StoredMembers, TypeConfig},
     },
     error::error_chain,
@@ -713,7 +713,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
     where
         Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
-        while let Some((entry, responder)) = entries.try_next().await? {
+        let mut answered = 0;
+while let Some((entry, responder)) = entries.try_next().await? {
             let outcomes = match self.apply_entry(entry) {
                 Ok(outcomes) => outcomes,
                 Err(error) => {
@@ -724,8 +725,12 @@ impl RaftStateMachine<TypeConfig> for Machine {
             };
             self.publish_applied();
             if let Some(responder) = responder {
-                responder.send(outcomes);
-            }
+                answered += outcomes.0.len();
+responder.send(outcomes); } }
+        // A single publisher gets its response before the engine updates its state and metrics. With more of them, the
+        // next entry must not wait for all their tasks.
+        if answered == 1 {
+            yield_to_ready_tasks().await;
         }
         Ok(())
     }
