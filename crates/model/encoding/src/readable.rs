@@ -78,7 +78,13 @@ fn may_have_long_exponent(json: &[u8]) -> bool {
     /// Bytes at which an exponent can begin, and those around them that the check looks at.
     const BLOCK: usize = 32;
     const AROUND: usize = 4;
-    let is_in = |mut range: Range<usize>| range.any(|at| is_long_exponent(&json[at..]));
+    // In hexadecimal text, the processor predicts the test for `e` much better than that for a digit.
+    let is_before_e = |at: &usize| json.get(at + 1).is_some_and(|byte| byte | 0x20 == b'e');
+    let is_in = |range: Range<usize>| {
+        range
+            .filter(is_before_e)
+            .any(|at| is_long_exponent(&json[at..]))
+    };
     let Some(last) = json.len().checked_sub(BLOCK + AROUND) else {
         return is_in(0..json.len());
     };
