@@ -21,6 +21,9 @@ use crate::terminal::table::Table;
 /// Days for which an authority is valid, and the most for a certificate.
 const AUTHORITY_DAYS: u32 = 3650;
 
+/// Where the manual and the packages expect the folder of a node.
+const DIR_DEFAULT: &str = "/etc/tidings/tls";
+
 /// The files of the authority, and those of a node in its folder.
 const AUTHORITY: &str = "ca.pem";
 const AUTHORITY_KEY: &str = "ca-key.pem";
@@ -72,7 +75,7 @@ The JSON has File, Names, Role and DaysLeft for each certificate."
 #[derive(Args, Debug)]
 pub struct CreateArgs {
     /// Directory of the authority, which gets a folder for each node
-    #[arg(long, value_name = "DIR", default_value = "/etc/tidings/tls")]
+    #[arg(long, value_name = "DIR", default_value = DIR_DEFAULT)]
     dir: PathBuf,
     /// How long the certificates of nodes are valid, such as 90 or 2y
     #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = parse_validity)]
@@ -285,23 +288,20 @@ fn role_name(role: NodeRole) -> &'static str {
 
 fn describe(dir: &Path, nodes: &[NodeFiles<'_>]) -> String {
     let mut text = "Created the certificates.".to_owned();
-    let remote = nodes.iter().filter_map(|NodeFiles { node, folder, .. }| {
-        let host = node.hosts.first().unwrap_or(&node.name);
-        (!is_this_machine(host)).then_some((folder, host))
-    });
-    let mut remote = remote.peekable();
-    if remote.peek().is_some() {
-        let dir = dir.display();
-        let _ = writeln!(
-            text,
-            " Create {dir} on each node, and copy its folder there:\n"
-        );
-        for (folder, host) in remote {
-            let (from, to) = (
-                shell_word(folder.display()),
-                shell_word(format!("{host}:{dir}/")),
-            );
-            let _ = writeln!(text, "  scp -rp {from} {to}");
+    let host = |node: &Node| node.hosts.first().unwrap_or(&node.name).clone();
+    let has_remote = nodes.iter().any(|it| !is_this_machine(&host(it.node)));
+    // `dir` is a path on this machine, and often in a home directory.
+    let node_dir = if has_remote { Path::new(DIR_DEFAULT) } else { dir };
+    if has_remote {
+        let _ = writeln!(text, " Create {DIR_DEFAULT} on each node, and copy its folder there:\n");
+        for NodeFiles { node, folder, .. } in nodes {
+            let (from, host) = (shell_word(folder.display()), host(node));
+            if !is_this_machine(&host) {
+                let to = shell_word(format!("{host}:{DIR_DEFAULT}/"));
+                let _ = writeln!(text, "  scp -rp {from} {to}");
+            } else if dir != node_dir {
+                let _ = writeln!(text, "  cp -rp {from} {DIR_DEFAULT}/");
+            }
         }
     }
     text.push_str("\nThe user of the agent must own the files there. Add these settings, and restart the agent:\n");
@@ -310,7 +310,7 @@ fn describe(dir: &Path, nodes: &[NodeFiles<'_>]) -> String {
         let Some(first) = same_role.next() else {
             continue;
         };
-        text.push_str(&settings(first));
+        text.push_str(&settings(first, node_dir));
         let names: Vec<&str> = same_role.map(|files| &*files.node.name).collect();
         if !names.is_empty() {
             let (first, names) = (&first.node.name, names.join(", "));
@@ -335,9 +335,9 @@ fn is_this_machine(host: &str) -> bool {
     host == "localhost" || address.is_ok_and(|address| address.is_loopback())
 }
 
-/// The settings of a node. Servers serve HTTPS; agents trust the authority as its clients.
-fn settings(files: &NodeFiles<'_>) -> String {
-    let file = |name| files.folder.join(name);
+/// The settings of a node that has its folder in `node_dir`. Servers serve HTTPS; agents trust the authority as its clients.
+fn settings(files: &NodeFiles<'_>, node_dir: &Path) -> String {
+    let file = |name| node_dir.join(&files.node.name).join(name);
     let (cert, key, ca) = (file(CERTIFICATE), file(KEY), file(AUTHORITY));
     let peers = format!("tls_cert = {cert:?}\n  tls_key = {key:?}\n  tls_ca = {ca:?}\n");
     let (section, more) = match files.role {
@@ -493,9 +493,9 @@ mod tests {
         };
         let text = describe(Path::new("/t"), &[files, others]);
         for expected in [
-            "scp -rp /t/s1 10.0.0.1:/t/\n",
-            "scp -rp /t/s2 s2:/t/\n",
-            "  [peers]\n  tls_cert = \"/t/s1/cert.pem\"\n",
+            "scp -rp /t/s1 10.0.0.1:/etc/tidings/tls/\n",
+            "scp -rp /t/s2 s2:/etc/tidings/tls/\n",
+            "  [peers]\n  tls_cert = \"/etc/tidings/tls/s1/cert.pem\"\n",
             "(s2) need the same with their name instead of s1",
             "a copy of /t/ca.pem",
         ] {
@@ -507,6 +507,15 @@ mod tests {
             role: NodeRole::Server,
             folder: PathBuf::from("/t/laptop"),
         };
-        assert!(!describe(Path::new("/t"), &[files]).contains("scp"));
+        let mut nodes = vec![files];
+        let text = describe(Path::new("/t"), &nodes);
+        assert!(!text.contains("cp ") && text.contains("/t/laptop/cert.pem"), "{text}");
+        nodes.push(NodeFiles {
+            node: &other,
+            role: NodeRole::Server,
+            folder: PathBuf::from("/t/s2"),
+        });
+        let text = describe(Path::new("/t"), &nodes);
+        assert!(text.contains("  cp -rp /t/laptop /etc/tidings/tls/\n"), "{text}");
     }
 }
