@@ -411,9 +411,9 @@ impl Report<'_> {
             }
             None if from > to && self.archive_fault.is_some() => {}
             None => {
-                let ok = self.archive_fault.map_or("ok: ", |_| "");
+                let verdict = if self.is_same() { "ok" } else { "incomplete" };
                 let (count, frames) = (self.servers.len(), format_frames(from, to));
-                let _ = writeln!(text, "{ok}{count} servers have the same {frames}");
+                let _ = writeln!(text, "{verdict}: {count} servers have the same {frames}");
             }
         }
         text
@@ -520,7 +520,7 @@ mod tests {
         assert!(
             report
                 .text()
-                .ends_with("ok: 2 servers have the same frames 1 to 2,000\n")
+                .ends_with("incomplete: 2 servers have the same frames 1 to 2,000\n")
         );
         assert!(report.json().contains("\"Same\":false"), "s3 was skipped");
         report.timelines_differ = true;

@@ -230,7 +230,7 @@ fn g1_verify_cluster_locates_a_damaged_frame() {
     let text = String::from_utf8_lossy(&rest.stdout).into_owned();
     assert!(text.contains("skipped s2"), "{text}");
     assert!(
-        text.contains("ok: 2 servers have the same frames"),
+        text.contains("incomplete: 2 servers have the same frames"),
         "{text}"
     );
 }
