@@ -180,7 +180,7 @@ fn reachable_rpc_address(rpc: Option<&str>, http: &str) -> Result<String, UsageE
     match rpc.ip() {
         ip if ip.is_unspecified() => Ok(format!("{host}:{}", rpc.port())),
         ip if ip.is_loopback() && !is_here => Err(UsageError::new(format!(
-            "the agent at {http} accepts this command only on its own machine, at {rpc}; run it there, or change serf.rpc_addr"
+            "the agent at {http} accepts this command only on its own machine, at {rpc}; run it there with --rpc-addr {rpc}, or change serf.rpc_addr"
         ))),
         _ => Ok(rpc.to_string()),
     }
@@ -236,6 +236,10 @@ mod tests {
             let found = reachable_rpc_address(rpc, http).ok();
             assert_eq!(found.as_deref(), expected, "{rpc:?} {http}");
         }
+        // The user may be on that machine already.
+        let error = reachable_rpc_address(Some("127.0.0.1:1"), "http://s1.example:7480");
+        let error = error.unwrap_err().to_string();
+        assert!(error.contains("with --rpc-addr 127.0.0.1:1"), "{error}");
     }
 
     #[test]
