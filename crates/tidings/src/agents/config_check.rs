@@ -5,6 +5,7 @@ use serde_json::{Map, Value, json};
 use tidings_agent::{
     LoadedConfig, check_archive, check_certificates, check_secret_files, configured_token,
 };
+use tidings_bucket::Location;
 
 use crate::agents::agent::AgentArgs;
 use crate::terminal::output::OutputArgs;
@@ -39,14 +40,25 @@ pub fn run(args: ConfigCheckArgs) -> anyhow::Result<()> {
     warnings.extend(check_secret_files(&loaded.config)?);
     warnings.extend(check_certificates(&loaded.config)?);
     warnings.extend(check_archive(&loaded.config).context("cannot use the archive")?);
+    let mut printed = Ok(());
+    if !args.quiet {
+        let response = json!({ "Settings": settings(&loaded)? });
+        printed = args.output.print(&response, |_| loaded.explain());
+        if has_unchecked_archive(&loaded) {
+            eprintln!("note: this command sends no request to the archive; `tidings archive list --config …` does");
+        }
+    }
+    // After the settings, which fill several screens.
     for warning in warnings {
         eprintln!("warning: {warning}");
     }
-    if args.quiet {
-        return Ok(());
-    }
-    let response = json!({ "Settings": settings(&loaded)? });
-    args.output.print(&response, |_| loaded.explain())
+    printed
+}
+
+/// Whether the archive is a bucket. Only a directory is listed by the check.
+fn has_unchecked_archive(loaded: &LoadedConfig) -> bool {
+    let location = loaded.config.archive.url.as_ref();
+    location.is_some_and(|it| !matches!(it, Location::Directory(_)))
 }
 
 /// Each setting with its value and the source of that. The value is null if it is secret or cannot be configured.
@@ -80,6 +92,14 @@ mod tests {
     use tidings_agent::Layers;
 
     use super::*;
+
+    #[test]
+    fn only_a_bucket_stays_unchecked() {
+        for (url, expected) in [("off", false), ("file:///archive", false), ("s3://archive", true)] {
+            let layers = Layers::new().dev(true).flag("--flag", "archive.url", url.to_owned());
+            assert_eq!(has_unchecked_archive(&layers.load().unwrap()), expected, "{url}");
+        }
+    }
 
     #[test]
     fn json_has_each_setting_with_its_source() {
