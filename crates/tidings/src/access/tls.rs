@@ -291,9 +291,16 @@ fn describe(dir: &Path, nodes: &[NodeFiles<'_>]) -> String {
     let host = |node: &Node| node.hosts.first().unwrap_or(&node.name).clone();
     let has_remote = nodes.iter().any(|it| !is_this_machine(&host(it.node)));
     // `dir` is a path on this machine, and often in a home directory.
-    let node_dir = if has_remote { Path::new(DIR_DEFAULT) } else { dir };
+    let node_dir = if has_remote {
+        Path::new(DIR_DEFAULT)
+    } else {
+        dir
+    };
     if has_remote {
-        let _ = writeln!(text, " Create {DIR_DEFAULT} on each node, and copy its folder there:\n");
+        let _ = writeln!(
+            text,
+            " Create {DIR_DEFAULT} on each node, and copy its folder there:\n"
+        );
         for NodeFiles { node, folder, .. } in nodes {
             let (from, host) = (shell_word(folder.display()), host(node));
             if !is_this_machine(&host) {
@@ -509,13 +516,19 @@ mod tests {
         };
         let mut nodes = vec![files];
         let text = describe(Path::new("/t"), &nodes);
-        assert!(!text.contains("cp ") && text.contains("/t/laptop/cert.pem"), "{text}");
+        assert!(
+            !text.contains("cp ") && text.contains("/t/laptop/cert.pem"),
+            "{text}"
+        );
         nodes.push(NodeFiles {
             node: &other,
             role: NodeRole::Server,
             folder: PathBuf::from("/t/s2"),
         });
         let text = describe(Path::new("/t"), &nodes);
-        assert!(text.contains("  cp -rp /t/laptop /etc/tidings/tls/\n"), "{text}");
+        assert!(
+            text.contains("  cp -rp /t/laptop /etc/tidings/tls/\n"),
+            "{text}"
+        );
     }
 }

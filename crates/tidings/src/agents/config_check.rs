@@ -45,7 +45,9 @@ pub fn run(args: ConfigCheckArgs) -> anyhow::Result<()> {
         let response = json!({ "Settings": settings(&loaded)? });
         printed = args.output.print(&response, |_| loaded.explain());
         if has_unchecked_archive(&loaded) {
-            eprintln!("note: this command sends no request to the archive; `tidings archive list --config …` does");
+            eprintln!(
+                "note: this command sends no request to the archive; `tidings archive list --config …` does"
+            );
         }
     }
     // After the settings, which fill several screens.
@@ -95,9 +97,19 @@ mod tests {
 
     #[test]
     fn only_a_bucket_stays_unchecked() {
-        for (url, expected) in [("off", false), ("file:///archive", false), ("s3://archive", true)] {
-            let layers = Layers::new().dev(true).flag("--flag", "archive.url", url.to_owned());
-            assert_eq!(has_unchecked_archive(&layers.load().unwrap()), expected, "{url}");
+        for (url, expected) in [
+            ("off", false),
+            ("file:///archive", false),
+            ("s3://archive", true),
+        ] {
+            let layers = Layers::new()
+                .dev(true)
+                .flag("--flag", "archive.url", url.to_owned());
+            assert_eq!(
+                has_unchecked_archive(&layers.load().unwrap()),
+                expected,
+                "{url}"
+            );
         }
     }
 

@@ -99,6 +99,8 @@ fn render(
         match value {
             // The first line shows this, from a newer response.
             _ if matches!(name.as_str(), "Ready" | "NotReady") => {}
+            // A list of sections, such as `NotJoined`, that has none.
+            Value::Array(all) if all.is_empty() => {}
             Value::Array(_) if name == "Servers" => {
                 if let Ok(servers) = Vec::<Server>::deserialize(value) {
                     servers_table = crate::agents::server::render(&servers, terminal);
@@ -265,6 +267,7 @@ mod tests {
             "LastContactMs": 12,
             "Settings": {"RetentionAgeS": 604_800},
             "Leader": null,
+            "NotJoined": [],
             "Ready": true,
             "Servers": [{"Id": "7", "Name": "n1", "Role": "voter", "Leader": true}],
         });
