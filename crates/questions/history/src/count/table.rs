@@ -1,8 +1,13 @@
 //! The numbers of a count, by group and step.
 
+use std::cmp::Reverse;
 use std::collections::HashMap;
+use std::hash::BuildHasher as _;
+use std::ops::Range;
 
+use bytes::Bytes;
 use foldhash::fast::RandomState;
+use hashbrown::HashTable;
 use tidings_encoding::Timestamp;
 use tidings_filter::GroupField;
 
@@ -27,7 +32,7 @@ pub struct Grouping {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Group {
     /// The values as JSON, separated by commas.
-    pub values: Vec<u8>,
+    pub values: Bytes,
     /// The number of events.
     pub count: u64,
     /// The beginning of each step that has events, and their number, in ascending order.
@@ -37,12 +42,20 @@ pub struct Group {
 /// The numbers that were collected so far.
 pub(super) struct Table {
     steps: Option<Steps>,
-    /// The position in `counts` of each group.
-    groups: HashMap<Box<[u8]>, usize, RandomState>,
-    counts: Vec<u64>,
+    groups: Vec<Row>,
+    /// The values of all groups. An allocation for each would take most of the time of a count by key.
+    values: Vec<u8>,
+    hasher: RandomState,
+    /// The hash of each group's values, and its position in `groups`.
+    positions: HashTable<(u64, usize)>,
     /// By group and step; empty without steps.
     cells: HashMap<(usize, i64), u64, RandomState>,
-    values_bytes: usize,
+}
+
+struct Row {
+    /// In the table's `values`.
+    values: Range<usize>,
+    count: u64,
 }
 
 impl Grouping {
@@ -65,50 +78,74 @@ impl Table {
     pub(super) fn new(grouping: &Grouping) -> Table {
         Table {
             steps: grouping.steps.clone(),
-            groups: HashMap::default(),
-            counts: Vec::new(),
+            groups: Vec::new(),
+            values: Vec::new(),
+            hasher: RandomState::default(),
+            positions: HashTable::new(),
             cells: HashMap::default(),
-            values_bytes: 0,
         }
     }
 
     pub(super) fn add(&mut self, values: &[u8], step: i64, count: u64) {
-        let group = self.groups.get(values).copied().unwrap_or_else(|| {
-            self.values_bytes += values.len();
-            self.groups.insert(values.into(), self.counts.len());
-            self.counts.push(0);
-            self.counts.len() - 1
+        let hash = self.hasher.hash_one(values);
+        let known = self.positions.find(hash, |&(other, group)| {
+            other == hash && self.values[self.groups[group].values.clone()] == *values
         });
-        self.counts[group] += count;
+        let group = known.map(|(_, group)| *group).unwrap_or_else(|| {
+            let (group, start) = (self.groups.len(), self.values.len());
+            self.values.extend_from_slice(values);
+            let values = start..self.values.len();
+            self.groups.push(Row { values, count: 0 });
+            self.positions.insert_unique(hash, (hash, group), |it| it.0);
+            group
+        });
+        self.groups[group].count += count;
         if self.steps.is_some() {
             *self.cells.entry((group, step)).or_default() += count;
         }
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.counts.len().max(self.cells.len()) > CELLS_MAX || self.values_bytes > VALUES_BYTES_MAX
+        self.groups.len().max(self.cells.len()) > CELLS_MAX || self.values.len() > VALUES_BYTES_MAX
     }
 
-    /// The groups, the largest first.
+    /// The groups, the largest first. Those of equal size are in the order of their values.
     pub(super) fn into_groups(self) -> Vec<Group> {
-        let mut steps_of = vec![Vec::new(); self.counts.len()];
+        let mut steps_of = Vec::new();
         if let Some(steps) = self.steps {
+            steps_of.resize(self.groups.len(), Vec::new());
             for ((group, step), count) in self.cells {
                 let time = Timestamp::from_unix_micros(steps.first_second(step) * 1_000_000);
                 steps_of[group].push((time, count));
             }
         }
-        let group = |(values, group): (Box<[u8]>, usize)| {
-            let mut steps = std::mem::take(&mut steps_of[group]);
+        let values = Bytes::from(self.values);
+        let values_of = |group: usize| &values[self.groups[group].values.clone()];
+        let mut order: Vec<_> = (self.groups.iter().enumerate())
+            .map(|(group, row)| ((Reverse(row.count), prefix_of(values_of(group))), group))
+            .collect();
+        order.sort_unstable_by(|a, b| {
+            (a.0.cmp(&b.0)).then_with(|| values_of(a.1).cmp(values_of(b.1)))
+        });
+        let group = |(_, group): (_, usize)| {
+            let mut steps = steps_of
+                .get_mut(group)
+                .map(std::mem::take)
+                .unwrap_or_default();
             steps.sort_unstable();
+            let row = &self.groups[group];
             Group {
-                values: values.into(),
-                count: self.counts[group],
+                values: values.slice(row.values.clone()),
+                count: row.count,
                 steps,
             }
         };
-        let mut groups: Vec<Group> = self.groups.into_iter().map(group).collect();
-        groups.sort_unstable_by(|a, b| b.count.cmp(&a.count).then_with(|| a.values.cmp(&b.values)));
-        groups
+        order.into_iter().map(group).collect()
     }
+}
+
+/// A number that has the order of the first bytes. It decides most comparisons without a look at the values.
+fn prefix_of(values: &[u8]) -> u64 {
+    let byte = |at| values.get(at).copied().unwrap_or(0);
+    u64::from_be_bytes(std::array::from_fn(byte))
 }

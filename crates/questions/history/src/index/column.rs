@@ -129,7 +129,10 @@ impl Column {
             },
             results.fill(map(0))
         );
-        [pack(&results, 0) & chunk.bits, pack(&results, 1) & chunk.bits]
+        [
+            pack(&results, 0) & chunk.bits,
+            pack(&results, 1) & chunk.bits,
+        ]
     }
 }
 

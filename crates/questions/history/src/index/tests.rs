@@ -28,7 +28,7 @@ use super::maintenance::Maintenance;
 use super::prefiller::Prefiller;
 use super::{IndexConfig, Indexes, verify_indexes};
 use crate::moment::{MomentError, scan_completely};
-use crate::{CELLS_MAX, Explainer, Grouping, Limit, ObjectQuestion, Order, Past, Question};
+use crate::{CELLS_MAX, Explainer, Group, Grouping, Limit, ObjectQuestion, Order, Past, Question};
 
 /// The number of events by their values and the beginning of their step.
 type Cells = BTreeMap<(String, Option<Timestamp>), u64>;
@@ -187,9 +187,10 @@ impl Indexed {
                 .past
                 .count(&question, grouping, &Limit::new(time_max))
                 .unwrap();
-            assert!(counts.groups.is_sorted_by(|a, b| a.count >= b.count));
+            let in_order = |a: &Group, b: &Group| (b.count, &a.values) < (a.count, &b.values);
+            assert!(counts.groups.is_sorted_by(in_order));
             for group in counts.groups {
-                let values = String::from_utf8(group.values).unwrap();
+                let values = String::from_utf8(group.values.to_vec()).unwrap();
                 let steps = group
                     .steps
                     .iter()

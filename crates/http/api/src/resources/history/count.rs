@@ -100,14 +100,20 @@ fn push_groups(json: &mut Vec<u8>, grouping: &Grouping, groups: &[Group], top: u
         let _ = write!(json, r#""StepMs":{},"#, u64::from(steps.seconds()) * 1000);
     }
     json.extend_from_slice(b"\"Groups\":[");
+    let mut digits = itoa::Buffer::new();
     for group in shown {
         json.extend_from_slice(b"{\"Values\":[");
         json.extend_from_slice(&group.values);
-        let _ = write!(json, r#"],"Count":{}"#, group.count);
+        json.extend_from_slice(b"],\"Count\":");
+        json.extend_from_slice(digits.format(group.count).as_bytes());
         if grouping.steps.is_some() {
             json.extend_from_slice(b",\"Steps\":[");
             for (time, count) in &group.steps {
-                let _ = write!(json, r#"{{"Time":"{time}","Count":{count}}},"#);
+                json.extend_from_slice(b"{\"Time\":\"");
+                json.extend_from_slice(&time.text());
+                json.extend_from_slice(b"\",\"Count\":");
+                json.extend_from_slice(digits.format(*count).as_bytes());
+                json.extend_from_slice(b"},");
             }
             end_list(json);
         }
