@@ -86,9 +86,52 @@ impl IdPattern {
                 }
                 if found != 0 {
                     each(event);
+                } else if !self.may_match_with_other_last_byte(u128::from_le_bytes(id), mask) {
+                    // Most IDs differ from the previous one only there.
+                    let pairs = section.as_chunks().0.iter();
+                    let skipped = pairs.take_while(|[differing, _]| *differing == 1).count();
+                    section = &section[2 * skipped..];
+                    event += skipped;
                 }
             }
             event += 1;
+        }
+    }
+
+    /// Whether a change of its last byte can give an ID the pattern. That byte is part of the last two characters.
+    fn may_match_with_other_last_byte(&self, id: u128, mask: u128) -> bool {
+        [0, 5].into_iter().any(|shift| (id >> shift ^ self.bits) & mask & !(0xff >> shift) == 0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn pattern_finds_the_ids_that_contain_its_text(
+            first: u128,
+            steps in prop::collection::vec(prop_oneof![9 => 0..3_u128, 1 => 0..5_000_u128], 1..300),
+            chosen: prop::sample::Index,
+            from_end in 0..4_usize,
+            length in 1..10_usize,
+        ) {
+            let next = |id: &mut u128, step: &u128| {
+                *id = id.wrapping_add(*step);
+                Some(Ulid(*id).to_string())
+            };
+            let ids: Vec<String> = steps.iter().scan(first, next).collect();
+            let mut writer = IdWriter::default();
+            ids.iter().for_each(|id| assert!(writer.push(id)));
+            let text = &chosen.get(&ids)[ULID_LEN - from_end - length..][..length];
+            let mut found = Vec::new();
+            let pattern = IdPattern::of(&Needle::part(text)).unwrap();
+            pattern.find(&writer.section(), |event| found.push(event));
+            let expected: Vec<_> = (0..ids.len()).filter(|at| ids[*at].contains(text)).collect();
+            prop_assert_eq!(found, expected);
         }
     }
 }
