@@ -28,6 +28,8 @@ pub(super) enum Check {
     OfInt(Box<Check>),
     /// A check of `double(x)`.
     OfDouble(Box<Check>),
+    /// A check of `size(x)`.
+    OfSize(Box<Check>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,6 +68,7 @@ impl Check {
             (Check::IsTrue, Value::Bool(value)) => *value,
             (Check::OfInt(check), _) => check.apply(&value.to_int()?)?,
             (Check::OfDouble(check), _) => check.apply(&value.to_double()?)?,
+            (Check::OfSize(check), _) => check.apply(&value.size()?)?,
             _ => return None,
         })
     }
@@ -86,7 +89,8 @@ impl Check {
             | Check::Matches(_)
             | Check::IsTrue
             | Check::OfInt(_)
-            | Check::OfDouble(_) => None,
+            | Check::OfDouble(_)
+            | Check::OfSize(_) => None,
         }
     }
 }

@@ -72,6 +72,18 @@ impl Obstacle {
             Check::OfInt(_) | Check::OfDouble(_) => {
                 return Some(Obstacle::of_conversion(operand, check, value));
             }
+            Check::OfSize(_) => {
+                return Some(Obstacle::WrongType(match value.size() {
+                    Some(_) => format!(
+                        "size({operand}) is a number, but the filter expects another type: compare it with a number"
+                    ),
+                    None => format!(
+                        "{operand} is {}, which has no size: compare it as {}",
+                        describe(value),
+                        kind_of(value)
+                    ),
+                }));
+            }
             Check::IsTrue => (&Value::Bool(true), String::new()),
             Check::Has(_) | Check::Includes(_) => return Some(Obstacle::of_loop(operand, value)),
         };

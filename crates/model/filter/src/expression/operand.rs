@@ -2,10 +2,11 @@
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
+use std::collections::BTreeSet;
 use std::fmt;
 
 use tidings_encoding::EventView;
-use tidings_encoding::string_of;
+use tidings_encoding::{fields_of, items_of, string_of};
 use tidings_expression::{PayloadPath, Step};
 
 /// A variable and a path into it: `Key`, `Payload.Job.ID`, `task.Failed`.
@@ -204,6 +205,21 @@ impl<'a> Value<'a> {
             Value::Text(text) => text.parse().ok()?,
             _ => return None,
         }))
+    }
+
+    /// CEL's `size(value)`. `None` is an error.
+    pub(super) fn size(&self) -> Option<Value<'static>> {
+        let size = match self {
+            Value::Text(text) => text.chars().count(),
+            Value::List(json) => items_of(json).count(),
+            // Of fields with the same name, a decoder keeps one.
+            Value::Object(json) => fields_of(json)
+                .map(|(name, _)| name)
+                .collect::<BTreeSet<_>>()
+                .len(),
+            _ => return None,
+        };
+        Some(Value::Integer(size as i128))
     }
 
     pub(super) fn as_text(&self) -> Option<&str> {

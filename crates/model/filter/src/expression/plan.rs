@@ -141,12 +141,15 @@ impl Planner<'_> {
         plan.unwrap_or_else(|| Plan::Other(self.needed_operands(node)))
     }
 
-    /// The check of an operand, or of its conversion to a number.
+    /// The check of an operand, or of its size or its conversion to a number.
     fn check(&self, node: &Node, check: Check) -> Option<(Operand, Check)> {
         let (node, check) = match node {
             Node::Call(Function::Int, arguments) => (&arguments[0], Check::OfInt(Box::new(check))),
             Node::Call(Function::Double, arguments) => {
                 (&arguments[0], Check::OfDouble(Box::new(check)))
+            }
+            Node::Call(Function::Size, arguments) => {
+                (&arguments[0], Check::OfSize(Box::new(check)))
             }
             _ => (node, check),
         };

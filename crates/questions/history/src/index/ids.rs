@@ -100,7 +100,9 @@ impl IdPattern {
 
     /// Whether a change of its last byte can give an ID the pattern. That byte is part of the last two characters.
     fn may_match_with_other_last_byte(&self, id: u128, mask: u128) -> bool {
-        [0, 5].into_iter().any(|shift| (id >> shift ^ self.bits) & mask & !(0xff >> shift) == 0)
+        [0, 5]
+            .into_iter()
+            .any(|shift| (id >> shift ^ self.bits) & mask & !(0xff >> shift) == 0)
     }
 }
 
