@@ -95,7 +95,12 @@ pub fn run(options: &Options) -> Result<ExitCode> {
     })?;
     let published = Published::new(&sent, address)?;
     let mut failures = visits.failures;
-    failures.extend(visits.claims.iter().filter_map(|it| published.check(it).err()));
+    failures.extend(
+        visits
+            .claims
+            .iter()
+            .filter_map(|it| published.check(it).err()),
+    );
     let peak_bytes = server.peak_bytes()?;
     server.stop()?;
 

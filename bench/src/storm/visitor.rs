@@ -115,7 +115,11 @@ impl Visitor {
             }
         }
         let claims = self.claims;
-        Visits { timings, claims, failures }
+        Visits {
+            timings,
+            claims,
+            failures,
+        }
     }
 
     /// `incidents/overview.tsx` and `latest-changes.tsx`.

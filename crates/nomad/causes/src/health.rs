@@ -1,10 +1,25 @@
 //! The symptoms in allocations, evaluations, deployments, nodes and last lines.
 
+use std::borrow::Cow;
+
 use serde_json::Value;
 use tidings_cause_rules::{Health, Json, ObjectId, Observation, Sign, has_any};
-use tidings_encoding::{EventView, Timestamp};
+use tidings_encoding::{EventView, Timestamp, fields_of, items_of, string_of, text_from_field};
 
 use crate::job::{JOB, NODE};
+
+/// Large fields of objects that are not decoded, because that would take most of the time. Only `TaskStates` tells
+/// something about health, and [`task_failure`] reads it as text.
+const SKIPPED_FIELDS: [&str; 8] = [
+    "AllocatedResources",
+    "Job",
+    "Metrics",
+    "NetworkStatus",
+    "Resources",
+    "TaskGroups",
+    "TaskResources",
+    "TaskStates",
+];
 
 pub(crate) fn selectors(id: &ObjectId) -> Vec<String> {
     match &*id.topic {
@@ -17,13 +32,30 @@ pub(crate) fn selectors(id: &ObjectId) -> Vec<String> {
 }
 
 pub(crate) fn observe(event: &EventView<'_>) -> Option<Observation> {
-    observe_payload(
-        ObjectId::of(event),
-        &serde_json::from_str(event.payload()).ok()?,
-    )
+    observe_payload(event, &decode_payload(event.payload())?)
 }
 
-pub(crate) fn observe_payload(id: ObjectId, payload: &Value) -> Option<Observation> {
+/// A payload without the [`SKIPPED_FIELDS`] of its object.
+pub(crate) fn decode_payload(payload: &str) -> Option<Value> {
+    fn object_of<'a>(
+        fields: impl Iterator<Item = (Cow<'a, str>, &'a str)>,
+        decode: impl Fn(&str) -> Option<Value>,
+    ) -> Option<Value> {
+        let fields = fields.map(|(name, json)| Some((name.into_owned(), decode(json)?)));
+        fields.collect::<Option<_>>().map(Value::Object)
+    }
+    let decode = |json: &str| serde_json::from_str(json).ok();
+    object_of(fields_of(payload), |json| match json.starts_with('{') {
+        true => {
+            let kept = fields_of(json).filter(|(name, _)| !SKIPPED_FIELDS.contains(&&**name));
+            object_of(kept, decode)
+        }
+        false => decode(json),
+    })
+}
+
+pub(crate) fn observe_payload(event: &EventView<'_>, payload: &Value) -> Option<Observation> {
+    let id = ObjectId::of(event);
     let object = payload.get(&id.topic)?;
     let job = id.sibling(JOB, object["JobID"].text());
     let instance = |health, text: &str| Observation {
@@ -37,7 +69,7 @@ pub(crate) fn observe_payload(id: ObjectId, payload: &Value) -> Option<Observati
     match (&*id.topic, object["Status"].text()) {
         ("Allocation", _) if payload["Deleted"] == true => Some(instance(Health::Ended, "")),
         ("Allocation", _) => {
-            let (health, text) = of_allocation(object);
+            let (health, text) = of_allocation(object, task_failure(event.payload()));
             Some(instance(health, &text))
         }
         ("TaskOutput", _) => {
@@ -101,20 +133,30 @@ fn why_unplaced(metrics: &Value) -> String {
     text
 }
 
-fn of_allocation(allocation: &Value) -> (Health, String) {
-    let tasks = || allocation["TaskStates"].members().map(|(_, it)| it);
-    let troubled = tasks()
-        .filter(|it| it["Failed"] == true || it["State"] == "pending" || it["State"] == "dead");
-    let failure = troubled
-        .filter_map(|task| {
-            task["Events"]
-                .items()
-                .iter()
-                .rev()
-                .take_while(|it| it["Type"] != "Started")
-                .find_map(failure_of)
-        })
-        .min();
+/// The last failure of an allocation's task since its start, unless that task runs. Of several, the least.
+fn task_failure(payload: &str) -> Option<(Sign, String)> {
+    fn text_of<'a>(object: &'a str, name: &str) -> Cow<'a, str> {
+        let field = fields_of(object).find(|(it, _)| it == name);
+        field.and_then(|(_, json)| string_of(json)).unwrap_or_default()
+    }
+    let tasks = text_from_field(text_from_field(payload, "Allocation")?, "TaskStates")?;
+    let failures = fields_of(tasks).filter_map(|(_, task)| {
+        let (mut is_troubled, mut events) = (false, "");
+        for (name, json) in fields_of(task) {
+            match (&*name, json) {
+                ("Failed", "true") | ("State", r#""pending""# | r#""dead""#) => is_troubled = true,
+                ("Events", _) => events = json,
+                _ => {}
+            }
+        }
+        let events: Vec<&str> = is_troubled.then(|| items_of(events).collect())?;
+        let since_start = (events.into_iter().rev()).take_while(|it| text_of(it, "Type") != "Started");
+        since_start.filter_map(|it| serde_json::from_str::<Value>(it).ok()).find_map(|it| failure_of(&it))
+    });
+    failures.min()
+}
+
+fn of_allocation(allocation: &Value, failure: Option<(Sign, String)>) -> (Health, String) {
     let (sign, text) = failure.map_or((None, String::new()), |(sign, text)| (Some(sign), text));
     let health = match (allocation["ClientStatus"].text(), sign) {
         ("lost" | "unknown", _) => Health::Failed(Sign::NodeLost),
@@ -158,4 +200,40 @@ fn failure_of(event: &Value) -> Option<(Sign, String)> {
         _ => return None,
     };
     Some((sign, message.to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn failure_of_a_task_counts_until_it_starts_again() {
+        let failed = json!({ "Type": "Terminated", "ExitCode": 1, "DisplayMessage": "Exit Code: 1" });
+        let (started, restarting) = (json!({ "Type": "Started" }), json!({ "Type": "Restarting" }));
+        for (state, events, is_failure) in [
+            ("pending", json!([started, failed, restarting]), true),
+            ("dead", json!([failed]), true),
+            ("dead", json!([failed, started]), false),
+            ("running", json!([failed]), false),
+            ("pending", Value::Null, false),
+        ] {
+            let task = json!({ "Events": events, "Failed": false, "State": state });
+            let payload = json!({ "Allocation": { "ID": "a", "TaskStates": { "web": task } } });
+            let expected = is_failure.then(|| (Sign::Crash, "Exit Code: 1".to_owned()));
+            assert_eq!(task_failure(&payload.to_string()), expected, "{payload}");
+        }
+    }
+
+    #[test]
+    fn decoded_payload_lacks_only_the_skipped_fields_of_its_object() {
+        let mut payload = json!({
+            "Deleted": true,
+            "Job": { "Stop": true, "TaskGroups": [], "Meta": { "Metrics": { "Job": "\"" } } },
+        });
+        let decoded = decode_payload(&payload.to_string());
+        payload["Job"].as_object_mut().unwrap().remove("TaskGroups");
+        assert_eq!(decoded, Some(payload));
+    }
 }

@@ -4,7 +4,7 @@ use serde_json::Value;
 use tidings_cause_rules::{Json, ObjectId, Sign, Vital, VitalState, World};
 use tidings_encoding::{EventView, Timestamp};
 
-use crate::health::{self, observe_payload};
+use crate::health::{self, decode_payload, observe_payload};
 use crate::job::{JOB, NODE, job};
 
 /// What Nomad appends to the ID of a job for each of its runs.
@@ -26,7 +26,7 @@ pub(crate) fn selectors(id: &ObjectId, world: &dyn World) -> Vec<String> {
 
 pub(crate) fn vital(event: &EventView<'_>, world: &dyn World) -> Option<Vital> {
     let id = ObjectId::of(event);
-    let payload: Value = serde_json::from_str(event.payload()).ok()?;
+    let payload = decode_payload(event.payload())?;
     let object = payload.get(&id.topic)?;
     let is_deleted = payload["Deleted"] == true;
     match (&*id.topic, object["Status"].text()) {
@@ -50,7 +50,7 @@ pub(crate) fn vital(event: &EventView<'_>, world: &dyn World) -> Option<Vital> {
         }
         _ => {}
     }
-    let mut vital = Vital::from(observe_payload(id.clone(), &payload)?);
+    let mut vital = Vital::from(observe_payload(event, &payload)?);
     match (&*id.topic, vital.state) {
         ("Deployment", VitalState::Works) => vital.state = VitalState::Recovered,
         ("Allocation", _) => judge_allocation(object, &mut vital, world),

@@ -254,7 +254,10 @@ impl Watcher {
             self.judged = self.judged.max(event.time().min(examiner.now()));
             if event.topic_escaped() == ALERT_TOPIC {
                 self.apply_alert(event, examiner);
-            } else if exact.matches(event) || selection.has_prefix(event) {
+            } else if selection.prefixes.is_empty()
+                || exact.matches(event)
+                || selection.has_prefix(event)
+            {
                 self.objects.apply(event, false, examiner);
             }
             ControlFlow::Continue(())

@@ -153,6 +153,10 @@ impl<'a> Selector<'a> {
             any = self.with_shape(events, may_match)?;
         }
         for alternative in with_postings {
+            if let Condition::Key(key) = alternative {
+                self.add_events_of_key(key, &mut any)?;
+                continue;
+            }
             let mut of_alternative = events.clone();
             self.narrow(alternative, &mut of_alternative)?;
             if alternatives.len() > 1 && !of_alternative.is_clear() {
@@ -161,13 +165,19 @@ impl<'a> Selector<'a> {
             }
             any.union_with(&of_alternative);
         }
-        *events = any;
+        events.intersect_with(&any);
         Ok(())
     }
 
     fn narrow_to_key(&self, key: &str, events: &mut FixedBitSet) -> Result<(), Unusable> {
-        let hash = keys::hash_of(key);
         let mut of_key = FixedBitSet::with_capacity(events.len());
+        self.add_events_of_key(key, &mut of_key)?;
+        events.intersect_with(&of_key);
+        Ok(())
+    }
+
+    fn add_events_of_key(&self, key: &str, of_key: &mut FixedBitSet) -> Result<(), Unusable> {
+        let hash = keys::hash_of(key);
         // Without the sections, the digests of the frames rule out more than the rest of the index.
         if self.part.part.header.layout == Layout::Compact {
             let shard = self.part.section(Section::KeyShard(keys::shard_of(hash)))?;
@@ -182,7 +192,6 @@ impl<'a> Selector<'a> {
                 read_list(&postings, list, |run| of_key.insert_range(run));
             }
         }
-        events.intersect_with(&of_key);
         Ok(())
     }
 
