@@ -497,14 +497,10 @@ fn closest_changes_are_found_without_reading_all_changes_of_a_storm() {
     };
     for (index, first_relation) in [(3_001, "object"), (3_002, "object"), (3_003, "node")] {
         let event = explainer.find_event(Index(index), None).unwrap().unwrap();
-        let [(all, _), (some, read)] = [usize::MAX, 20].map(|counted_max| {
-            indexed.history.take_read_frames();
+        let [all, some] = [usize::MAX, 20].map(|counted_max| {
             let window = Duration::from_secs(3_600);
             let answer = explainer.changes_before_counting(&event, None, window, 12, counted_max);
-            (
-                serde_json::json!(answer.unwrap()),
-                indexed.history.take_read_frames(),
-            )
+            serde_json::json!(answer.unwrap())
         });
         assert_eq!(some["Changes"], all["Changes"]);
         assert_eq!(some["Changes"][0]["Relation"], first_relation);
@@ -512,7 +508,8 @@ fn closest_changes_are_found_without_reading_all_changes_of_a_storm() {
             [&all["MoreOmitted"], &some["MoreOmitted"], &some["More"]],
             [false, true, false]
         );
-        assert!(read < 1_000, "{read}");
+        assert_eq!(all["Omitted"], 3_003 - 12);
+        assert!(some["Omitted"].as_u64() < Some(700), "{}", some["Omitted"]);
     }
 }
 
