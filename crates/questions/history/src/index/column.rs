@@ -109,30 +109,36 @@ impl Column {
         );
     }
 
-    /// The two lowest bits of the result of `map` for each event of a chunk, as two words of bit sets.
+    /// The bits 0 and 32 of the result of `map` for each event of a chunk, as two words of bit sets. Its other bits must be
+    /// 0, so that one addition collects both.
     #[inline]
-    pub(super) fn two_bits_of(&self, chunk: Chunk, map: impl Fn(u64) -> u8) -> [usize; 2] {
-        let mut results = [0; CHUNK_EVENTS];
+    pub(super) fn two_bits_of(&self, chunk: Chunk, map: impl Fn(u64) -> u64) -> [usize; 2] {
+        let mut words = [0_usize; 2];
+        let mut add = |both: u64, at: usize| {
+            words[0] |= (both as u32 as usize) << at;
+            words[1] |= ((both >> 32) as usize) << at;
+        };
         with_numbers!(
             self,
             |numbers| match numbers[chunk.first_event()..].first_chunk::<CHUNK_EVENTS>() {
                 Some(numbers) if chunk.bits == usize::MAX => {
-                    for (result, number) in results.iter_mut().zip(numbers) {
-                        *result = map(widen(number));
+                    for (at, half) in numbers.as_chunks::<32>().0.iter().enumerate() {
+                        let mut both = 0;
+                        for number in half.iter().rev() {
+                            both = 2 * both + map(widen(number));
+                        }
+                        add(both, 32 * at);
                     }
                 }
                 _ => {
                     for at in chunk.places() {
-                        results[at] = map(widen(&numbers[chunk.first_event() + at]));
+                        add(map(widen(&numbers[chunk.first_event() + at])), at);
                     }
                 }
             },
-            results.fill(map(0))
+            chunk.places().for_each(|at| add(map(0), at))
         );
-        [
-            pack(&results, 0) & chunk.bits,
-            pack(&results, 1) & chunk.bits,
-        ]
+        words
     }
 }
 
@@ -145,18 +151,6 @@ fn widen<const WIDTH: usize>(number: &[u8; WIDTH]) -> u64 {
         [a, b, c, d] => u32::from_le_bytes([a, b, c, d]).into(),
         _ => number.first_chunk().map_or(0, |it| u64::from_le_bytes(*it)),
     }
-}
-
-/// A word with the same bit of each byte.
-#[inline]
-fn pack(bytes: &[u8; CHUNK_EVENTS], bit: u32) -> usize {
-    let eights = bytes.as_chunks::<8>().0.iter().enumerate();
-    eights.fold(0, |word, (at, eight)| {
-        let lowest_bits = u64::from_le_bytes(*eight) >> bit & 0x0101_0101_0101_0101;
-        // The product has these eight bits next to each other in its highest byte.
-        let packed = lowest_bits.wrapping_mul(0x0102_0408_1020_4080) >> 56;
-        word | (packed as usize) << (8 * at)
-    })
 }
 
 impl Chunk {

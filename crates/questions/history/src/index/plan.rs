@@ -26,12 +26,13 @@ pub(crate) struct Plan<'a> {
     pub(crate) uses_derived_values: bool,
 }
 
-/// Whether events match. The low bit means that they can, and the high bit that they do.
+/// Whether events match. Bit 0 means that they can, and bit 32 that they do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[repr(u64)]
 pub(super) enum Match {
     No = 0,
-    Maybe = 0b01,
-    Yes = 0b11,
+    Maybe = 1,
+    Yes = 0x1_0000_0001,
 }
 
 impl From<bool> for Match {

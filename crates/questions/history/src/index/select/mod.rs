@@ -339,7 +339,7 @@ fn restrict(
     match_of: impl Fn(u64) -> Match,
 ) {
     for chunk in Chunk::all_of(&possible.clone()) {
-        let [is_possible, is_certain] = column.two_bits_of(chunk, |it| match_of(it) as u8);
+        let [is_possible, is_certain] = column.two_bits_of(chunk, |it| match_of(it) as u64);
         possible.as_mut_slice()[chunk.word] = is_possible;
         certain.as_mut_slice()[chunk.word] &= is_certain;
     }
