@@ -22,7 +22,7 @@ mod topic_set;
 mod value_filter;
 
 pub use condition::{Attribute, Condition};
-pub use expression::{Expression, ExpressionError, Obstacle};
+pub use expression::{Expression, ExpressionError, FieldCondition, Obstacle, TextTest};
 pub use filter::{Filter, IncidentSelection};
 pub use group_field::{GroupField, GroupFieldError};
 pub use needle::{Needle, fold_case};

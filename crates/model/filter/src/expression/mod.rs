@@ -1,6 +1,7 @@
 mod check;
 mod direct;
 mod error;
+mod field_condition;
 mod interpreter;
 mod loops;
 mod mismatch;
@@ -19,6 +20,7 @@ use std::sync::Arc;
 
 use self::direct::{Evaluation, Verdict};
 pub use self::error::ExpressionError;
+pub use self::field_condition::{FieldCondition, TextTest};
 use self::interpreter::Interpreter;
 pub use self::obstacle::Obstacle;
 use self::plan::Plan;
@@ -151,6 +153,11 @@ impl Expression {
     /// What is known about the events that it matches.
     pub fn condition(&self) -> Condition {
         plan_condition::condition_of(&self.program.plan)
+    }
+
+    /// What single fields outside the payload decide. `None` if it tests none of them.
+    pub fn field_condition(&self) -> Option<FieldCondition<'_>> {
+        Some(FieldCondition::of(&self.program.plan)).filter(FieldCondition::has_test)
     }
 
     /// The last name of each path into the payload that it needs: `ID` for `Payload.Job.ID`.

@@ -151,7 +151,7 @@ impl<'a> ColumnCount<'a> {
         // One count by shapes serves all facets of their fields.
         let (mut json, mut by_shape) = (Vec::new(), None);
         for (grouping, table) in self.plan.groupings.iter().zip(tables) {
-            let counts = match grouping.steps.is_none() && grouping.by.iter().all(is_in_shapes) {
+            let counts = match grouping.steps.is_none() && grouping.by.iter().all(Shape::has) {
                 true => &*by_shape.get_or_insert_with(|| self.count_by_shape(cells)),
                 false => &self.count_by(grouping, cells),
             };
@@ -205,7 +205,7 @@ impl<'a> ColumnCount<'a> {
         let mut of_shape = Vec::with_capacity(self.shapes.shapes.len());
         for shape in &self.shapes.shapes {
             let next = known.len() as u32;
-            of_shape.push(*known.entry(text_of(shape, field)).or_insert(next));
+            of_shape.push(*known.entry(shape.text_of(field)).or_insert(next));
         }
         (self.shape_column).gather(events, numbers, |shape| of_shape[shape as usize]);
         known.len()
@@ -230,7 +230,7 @@ impl<'a> ColumnCount<'a> {
     fn push_value(&self, field: &GroupField, event: usize, json: &mut Vec<u8>) {
         let of_shape = || {
             let shape = &self.shapes.shapes[self.shape_column.get(event) as usize];
-            text_of(shape, field)
+            shape.text_of(field)
         };
         match (self.values_of(field), field) {
             (Some(values), _) => json.extend_from_slice(values.json_of(event)),
@@ -258,12 +258,7 @@ fn number_step(
 
 /// Whether every index has the values of this field.
 pub(super) fn is_in_columns(field: &GroupField) -> bool {
-    is_in_shapes(field) || *field == GroupField::Node
-}
-
-fn is_in_shapes(field: &GroupField) -> bool {
-    use GroupField::{Change, Namespace, Severity, Source, Topic, Type};
-    matches!(field, Change | Namespace | Severity | Source | Topic | Type)
+    Shape::has(field) || *field == GroupField::Node
 }
 
 /// Removes the events of which a known value is excluded, or not included.
@@ -271,18 +266,5 @@ fn apply_filter(filter: &Filter, values: &FieldValues<'_>, events: &mut FixedBit
     let field = values.field();
     if filter.values().has(field) {
         values.retain(events, |json| filter.values().accepts(field, json));
-    }
-}
-
-fn text_of<'a>(shape: &'a Shape, field: &GroupField) -> &'a str {
-    match field {
-        GroupField::Namespace => &shape.namespace,
-        GroupField::Topic => &shape.topic,
-        GroupField::Type => &shape.r#type,
-        GroupField::Source => &shape.source,
-        GroupField::Severity => shape.severity().as_str(),
-        GroupField::Change if shape.is_change() => "true",
-        GroupField::Change => "false",
-        _ => "",
     }
 }

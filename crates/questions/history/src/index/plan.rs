@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use tidings_filter::{Attribute, Condition, Filter, GroupField};
+use tidings_filter::{Attribute, Condition, Expression, FieldCondition, Filter, GroupField};
 use tidings_rules::Rules;
 
 use super::shapes::Shape;
@@ -18,6 +18,8 @@ pub(crate) struct Plan<'a> {
     pub(super) content: Condition,
     /// Replaces `content` where the index decides that events match, if the caller checks the rest of it.
     pub(super) decisive_content: Option<Condition>,
+    /// What single fields decide of the expression, and the condition on the content without the expression.
+    pub(super) by_fields: Option<(FieldCondition<'a>, Condition)>,
     /// The range of `Time`, in microseconds since 1970.
     pub(super) micros: Range<i64>,
     /// Whether the keys in `content` include those of relations, which rules give.
@@ -48,6 +50,20 @@ impl<'a> Plan<'a> {
             address: question.filter.address_condition(),
             content: question.filter.content_condition(),
             decisive_content: None,
+            by_fields: (question
+                .filter
+                .expression()
+                .and_then(Expression::field_condition))
+            .map(|it| {
+                (
+                    it,
+                    question
+                        .filter
+                        .clone()
+                        .without_expression()
+                        .content_condition(),
+                )
+            }),
             micros: question.micros(),
             has_relations: false,
             uses_derived_values: false,
@@ -68,6 +84,9 @@ impl<'a> Plan<'a> {
             let others = (fields.iter()).fold(values.clone(), |rest, it| rest.without(it));
             let filter = self.filter.clone().with_values(others);
             self.decisive_content = Some(filter.content_condition());
+            if let Some((_, others)) = &mut self.by_fields {
+                *others = filter.without_expression().content_condition();
+            }
         }
     }
 

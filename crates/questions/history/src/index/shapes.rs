@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use tidings_encoding::Severity;
+use tidings_filter::GroupField;
 use tidings_rules::Rules;
 
 use super::dictionary::BLOCK_EVENTS;
@@ -43,6 +44,33 @@ pub(crate) struct Shapes {
 }
 
 impl Shape {
+    /// Whether all events of a shape have the same value of this field.
+    pub(crate) fn has(field: &GroupField) -> bool {
+        matches!(
+            field,
+            GroupField::Change
+                | GroupField::Namespace
+                | GroupField::Severity
+                | GroupField::Source
+                | GroupField::Topic
+                | GroupField::Type
+        )
+    }
+
+    /// The value of such a field.
+    pub(crate) fn text_of(&self, field: &GroupField) -> &str {
+        match field {
+            GroupField::Namespace => &self.namespace,
+            GroupField::Topic => &self.topic,
+            GroupField::Type => &self.r#type,
+            GroupField::Source => &self.source,
+            GroupField::Severity => self.severity().as_str(),
+            GroupField::Change if self.is_change() => "true",
+            GroupField::Change => "false",
+            _ => "",
+        }
+    }
+
     pub(crate) fn severity(&self) -> Severity {
         [Severity::Info, Severity::Warning, Severity::Error][usize::from(self.severity)]
     }

@@ -1,5 +1,6 @@
 //! Finds the events of a part that can match a question.
 
+mod fields;
 mod text;
 
 use std::cell::OnceCell;
@@ -63,10 +64,13 @@ impl PartReader<'_> {
             kept.grow(events.len());
             events.union_with(&kept);
         }
-        match events.is_clear() {
-            true => Ok(None),
-            false => selector.divide(&events).map(Some),
+        if events.is_clear() {
+            return Ok(None);
         }
+        let content = plan.decisive_content.as_ref().unwrap_or(&plan.content);
+        let mut selection = selector.divide(&events, content)?;
+        selector.decide_by_fields(&mut selection)?;
+        Ok(Some(selection))
     }
 
     /// Those of `events` that can meet a condition. They must be certain matches of `plan`.
@@ -223,9 +227,11 @@ impl<'a> Selector<'a> {
     }
 
     /// Decides about each event by its shape, its node and its second.
-    fn divide(&self, events: &FixedBitSet) -> Result<Selection, Unusable> {
+    fn divide(&self, events: &FixedBitSet, content: &Condition) -> Result<Selection, Unusable> {
         let (mut possible, mut certain) = (events.clone(), events.clone());
-        self.restrict_by_shape(&mut possible, &mut certain, |shape| self.shape_match(shape))?;
+        self.restrict_by_shape(&mut possible, &mut certain, |shape| {
+            self.shape_match(shape, content)
+        })?;
         if self.plan.filter.values().has(&GroupField::Node) {
             self.restrict_by_node(&mut possible, &mut certain)?;
         }
@@ -269,9 +275,9 @@ impl<'a> Selector<'a> {
         Ok(())
     }
 
-    fn shape_match(&self, shape: &Shape) -> Match {
+    fn shape_match(&self, shape: &Shape, content: &Condition) -> Match {
         let visibility = self.plan.visibility(shape);
-        let content = match (self.plan.decisive_content.as_ref()).unwrap_or(&self.plan.content) {
+        let content = match content {
             Condition::All(none) if none.is_empty() => Match::Yes,
             content if visibility == Match::Yes => self.meets(content, shape),
             _ => Match::Maybe,

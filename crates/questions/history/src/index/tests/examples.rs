@@ -186,6 +186,18 @@ fn cel() -> impl Strategy<Value = String> {
             ][..]
         )
         .prop_map(str::to_owned),
+        select(
+            &[
+                "Key.startsWith(\"web\")",
+                "Key.matches(\"^[dkw].*[1bw]$\")",
+                "size(Key) > 2",
+                "int(Key) == 1",
+                "Publisher != \"ci\"",
+                "Type.endsWith(\"t\")",
+                "Namespace < \"b\"",
+            ][..]
+        )
+        .prop_map(str::to_owned),
         search_term().prop_map(|term| format!("search({})", json!(term))),
     ];
     comparison.prop_recursive(2, 4, 2, |inner| {

@@ -8,7 +8,7 @@ use tidings_encoding::Index;
 use tidings_filter::ValueFilter;
 use tidings_fixtures::rules as built_in;
 
-use super::examples::{LONG_TEXT, Team, event_json};
+use super::examples::{LONG_TEXT, Team, event_json, filter_of};
 use super::memory_history::MemoryHistory;
 use super::{Cells, Indexed, by, search};
 use crate::index::prefiller::Prefiller;
@@ -79,6 +79,29 @@ fn columns_decide_about_included_and_excluded_values() {
         let counted = indexed.count_and_reads(&question, &["key"]);
         assert_eq!(counted, (cells([("k200", 1)]), read));
     }
+}
+
+#[test]
+fn columns_decide_the_tests_of_a_filter_on_fields_outside_the_payload() {
+    let indexed = Indexed::with_rare_word();
+    let filter = |cel| filter_of(&[], "*", cel, "");
+    let of_keys = r#"Key.matches("^k49.$") && !Namespace.startsWith("b")"#;
+    for (cel, count, read) in [
+        (of_keys, 20, 0),
+        (r#"Key.endsWith("99") || Node != "n""#, 20, 0),
+        (r#"Key.endsWith("00") && size(Payload.text) == 8"#, 1, 16),
+    ] {
+        let counted = indexed.count_and_reads(&Question::new(filter(cel)), &["topic"]);
+        assert_eq!(counted, (cells([("T", count)]), read), "{cel}");
+    }
+    let (found, read) = indexed.find(&Question::new(filter(of_keys)));
+    assert_eq!((found.len(), read), (20, 20));
+    let team = Arc::new(Team {
+        namespace: "a",
+        key_prefix: "k1",
+    });
+    let of_team = Question::new(filter(of_keys).limited_to(team));
+    assert_eq!(indexed.find(&of_team), (vec![], 1_000));
 }
 
 #[test]

@@ -30,8 +30,8 @@ pub(crate) struct FieldValues<'a> {
 }
 
 impl<'a> FieldValues<'a> {
-    /// Takes the column from the cache, and adds what the index knows about `events`. They must be certain matches of
-    /// `plan`.
+    /// Takes the column from the cache, and adds what the index knows about `events`. The caller of `plan` must be
+    /// permitted to see their topics entirely, and they must have its address.
     pub(crate) fn new(
         part: &'a PartReader<'a>,
         field: &GroupField,
