@@ -137,7 +137,9 @@ fn why_unplaced(metrics: &Value) -> String {
 fn task_failure(payload: &str) -> Option<(Sign, String)> {
     fn text_of<'a>(object: &'a str, name: &str) -> Cow<'a, str> {
         let field = fields_of(object).find(|(it, _)| it == name);
-        field.and_then(|(_, json)| string_of(json)).unwrap_or_default()
+        field
+            .and_then(|(_, json)| string_of(json))
+            .unwrap_or_default()
     }
     let tasks = text_from_field(text_from_field(payload, "Allocation")?, "TaskStates")?;
     let failures = fields_of(tasks).filter_map(|(_, task)| {
@@ -150,8 +152,11 @@ fn task_failure(payload: &str) -> Option<(Sign, String)> {
             }
         }
         let events: Vec<&str> = is_troubled.then(|| items_of(events).collect())?;
-        let since_start = (events.into_iter().rev()).take_while(|it| text_of(it, "Type") != "Started");
-        since_start.filter_map(|it| serde_json::from_str::<Value>(it).ok()).find_map(|it| failure_of(&it))
+        let since_start =
+            (events.into_iter().rev()).take_while(|it| text_of(it, "Type") != "Started");
+        since_start
+            .filter_map(|it| serde_json::from_str::<Value>(it).ok())
+            .find_map(|it| failure_of(&it))
     });
     failures.min()
 }
@@ -210,8 +215,12 @@ mod tests {
 
     #[test]
     fn failure_of_a_task_counts_until_it_starts_again() {
-        let failed = json!({ "Type": "Terminated", "ExitCode": 1, "DisplayMessage": "Exit Code: 1" });
-        let (started, restarting) = (json!({ "Type": "Started" }), json!({ "Type": "Restarting" }));
+        let failed =
+            json!({ "Type": "Terminated", "ExitCode": 1, "DisplayMessage": "Exit Code: 1" });
+        let (started, restarting) = (
+            json!({ "Type": "Started" }),
+            json!({ "Type": "Restarting" }),
+        );
         for (state, events, is_failure) in [
             ("pending", json!([started, failed, restarting]), true),
             ("dead", json!([failed]), true),

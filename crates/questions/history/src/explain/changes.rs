@@ -205,7 +205,7 @@ impl ChangeSearch<'_> {
         examined_max: usize,
     ) -> Result<bool, MomentError> {
         let mut walk = self.explainer.past.walk(question, self.explainer.limit);
-        if let Some(condition) = self.place.condition_for(*relations.end()) {
+        if let Some(condition) = self.place.condition_for(relations) {
             walk = walk.narrowed(condition).with_relations();
         }
         let (mut examined, mut frame, mut rest_end) = (0, None, None);
@@ -258,19 +258,34 @@ impl<'a> Place<'a> {
         }
     }
 
-    /// What the index has of each change with this relation or a closer one. `None` if it can be any change.
-    fn condition_for(&self, relation: ChangeRelation) -> Option<Condition> {
-        let mut any = match relation {
-            ChangeRelation::Object | ChangeRelation::Node => Vec::new(),
+    /// What the index has of each change with one of these relations. `None` if it can be any change.
+    fn condition_for(&self, relations: &RangeInclusive<ChangeRelation>) -> Option<Condition> {
+        let word = |text: &str| Condition::Text(Needle::whole(text));
+        let mut any = Vec::new();
+        match (*relations.start(), *relations.end()) {
+            (_, end @ (ChangeRelation::Object | ChangeRelation::Node)) => {
+                for object in self.objects.iter().filter(|it| !it.key.is_empty()) {
+                    any.extend(
+                        [&object.key, &object.name].map(|it| Condition::Key(it.to_string())),
+                    );
+                    // A name also means the objects that have it as their subject.
+                    any.extend(is_by_name(object).then(|| word(&object.key)));
+                }
+                if end == ChangeRelation::Node && !self.node.is_empty() {
+                    any.push(Condition::Is(Attribute::Node, self.node.to_string()));
+                }
+            }
+            (ChangeRelation::Namespace, _) => {
+                let mut of_cluster = vec!["", Relation::ANY_NAMESPACE, self.cluster.name()];
+                for namespace in self.namespaces() {
+                    // Either side may have the name of its cluster before the namespace.
+                    any.extend(namespace.rsplit('/').next().map(word));
+                    of_cluster.extend(namespace.match_indices('/').map(|(at, _)| &namespace[..at]));
+                }
+                let is_namespace = |it: &str| Condition::Is(Attribute::Namespace, it.to_owned());
+                any.extend(of_cluster.into_iter().map(is_namespace));
+            }
             _ => return None,
-        };
-        for object in self.objects.iter().filter(|it| !it.key.is_empty()) {
-            any.extend([&object.key, &object.name].map(|it| Condition::Key(it.to_string())));
-            // A name also means the objects that have it as their subject.
-            any.extend(is_by_name(object).then(|| Condition::Text(Needle::whole(&object.key))));
-        }
-        if relation == ChangeRelation::Node && !self.node.is_empty() {
-            any.push(Condition::Is(Attribute::Node, self.node.to_string()));
         }
         Some(Condition::Any(any))
     }
