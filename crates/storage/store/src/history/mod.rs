@@ -335,6 +335,8 @@ impl History {
             });
         }
         self.remove_leftover_segments()?;
+        // A seal keeps its segment open. If the segment were removed first, this thread would have to free its blocks.
+        self.pending.retain(|pending| !pending.is_done());
         let entries: Vec<IndexEntry> = (0..batch.len())
             .map(|at| IndexEntry {
                 offset: (self.bytes + batch.start(at) as u64) as u32,

@@ -234,6 +234,19 @@ fn newest_bytes_stay_plain() {
     }
 }
 
+/// Otherwise the plain file would keep its space after the compression, until the next segment is sealed.
+#[test]
+fn history_closes_a_sealed_segment_at_the_first_append_after_its_sync() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut frames, mut history) = (Frames::new(), open(dir.path()));
+    history.append(&frames.batch(1, 1)).unwrap();
+    let pending = Arc::downgrade(&history.seal().unwrap().unwrap());
+    history.append(&frames.batch(1, 1)).unwrap();
+    pending.upgrade().unwrap().complete().unwrap();
+    history.append(&frames.batch(1, 1)).unwrap();
+    assert!(pending.upgrade().is_none());
+}
+
 fn prepare(history: &History, first: u64) -> SegmentCompression {
     let mut compression = begin(history, first);
     while !compression.is_prepared() {
