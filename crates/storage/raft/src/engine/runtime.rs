@@ -1,25 +1,9 @@
 //! Async runtime of the consensus engine: tokio. A simulation replaces its random numbers by seeded ones.
 
-use std::{future::poll_fn, task::Poll};
-
 #[cfg(not(feature = "simulated"))]
 pub(crate) use openraft_rt_tokio::TokioRuntime as Runtime;
 #[cfg(feature = "simulated")]
 pub(crate) use simulated::Runtime;
-
-/// Lets the tasks run that are ready. Unlike tokio's `yield_now`, this does not wait until the runtime has polled the
-/// sockets, which takes a system call.
-pub(crate) async fn yield_to_ready_tasks() {
-    let mut has_yielded = false;
-    poll_fn(|context| {
-        if std::mem::replace(&mut has_yielded, true) {
-            return Poll::Ready(());
-        }
-        context.waker().wake_by_ref();
-        Poll::Pending
-    })
-    .await;
-}
 
 #[cfg(feature = "simulated")]
 mod simulated {

@@ -9,7 +9,7 @@ use tokio::{
     time::{self, Instant},
 };
 
-use crate::{config::QueueLimits, engine::runtime::yield_to_ready_tasks, error::ProposeError};
+use crate::{config::QueueLimits, error::ProposeError};
 
 /// How often [`Queue::gather`] lets other tasks run. If there are none, it takes less time than a sync of the disk.
 const GATHER_TURNS_MAX: usize = 24;
@@ -191,13 +191,6 @@ impl Queue {
     /// Lets the tasks that are ready add their groups first, so that one sync of the disk covers all of them. The
     /// publishers of the previous entry, which had `expected` groups, may have just got its outcomes.
     pub async fn gather(&self, expected: usize) {
-        if expected <= 1 && self.depth().bytes < ENTRY_BYTES_GOOD {
-            // Groups that have arrived during the previous sync belong to tasks that are ready by now.
-            yield_to_ready_tasks().await;
-            if self.depth().groups <= 1 {
-                return;
-            }
-        }
         let begun = Instant::now();
         let mut before = 0;
         for _ in 0..GATHER_TURNS_MAX {
@@ -365,19 +358,6 @@ mod tests {
         }
         late.await.unwrap().unwrap();
         assert_eq!(sizes(&queue.take_batch()), [2]);
-    }
-
-    #[tokio::test]
-    async fn gathering_after_a_single_group_includes_ready_publishers() {
-        let queue = Arc::new(Queue::new(limits()));
-        let proposer = tokio::spawn(async move {
-            queue.push(group(1)).await.unwrap();
-            let other = queue.clone();
-            tokio::spawn(async move { other.push(group(2)).await });
-            queue.gather(1).await;
-            sizes(&queue.take_batch())
-        });
-        assert_eq!(proposer.await.unwrap(), [1, 2]);
     }
 
     #[tokio::test]

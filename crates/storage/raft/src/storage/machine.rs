@@ -40,7 +40,6 @@ use crate::{
     data_dir::{rebuild, space::DiskSpace},
     engine::{
         codec::{self, SnapshotHead},
-        runtime::yield_to_ready_tasks,
         type_config::{EntryId, LogEntry, Outcomes, StoredMembers, TypeConfig},
     },
     error::error_chain,
@@ -714,7 +713,6 @@ impl RaftStateMachine<TypeConfig> for Machine {
     where
         Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
-        let mut answered = 0;
         while let Some((entry, responder)) = entries.try_next().await? {
             let outcomes = match self.apply_entry(entry) {
                 Ok(outcomes) => outcomes,
@@ -726,14 +724,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
             };
             self.publish_applied();
             if let Some(responder) = responder {
-                answered += outcomes.0.len();
                 responder.send(outcomes);
             }
-        }
-        // A single publisher gets its response before the engine updates its state and metrics. With more of them, the
-        // next entry must not wait for all their tasks.
-        if answered == 1 {
-            yield_to_ready_tasks().await;
         }
         Ok(())
     }
