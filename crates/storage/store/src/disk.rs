@@ -101,7 +101,17 @@ pub(crate) fn open_existing(path: &Path) -> Result<File, StoreError> {
 
 /// Removes a file. A missing file is not an error.
 pub(crate) fn remove_file(path: &Path) -> Result<(), StoreError> {
-    match fs::remove_file(path) {
+    ignore_missing(path, fs::remove_file(path))
+}
+
+/// As [`remove_file`], for a large file that readers may have open. Its space may be freed a moment later, in steps that
+/// do not delay the syncs of other files.
+pub(crate) fn remove_file_gradually(path: &Path) -> Result<(), StoreError> {
+    ignore_missing(path, fs::remove_file_gradually(path))
+}
+
+fn ignore_missing(path: &Path, removed: io::Result<()>) -> Result<(), StoreError> {
+    match removed {
         Err(source) if source.kind() != io::ErrorKind::NotFound => {
             Err(StoreError::io("remove", path)(source))
         }

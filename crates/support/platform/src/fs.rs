@@ -12,6 +12,11 @@ pub use std::fs::{
 };
 pub use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 
+#[cfg(target_os = "linux")]
+pub use crate::gradual_removal::remove_file_gradually;
+#[cfg(not(target_os = "linux"))]
+pub use std::fs::remove_file as remove_file_gradually;
+
 /// Whether the path is a directory.
 #[must_use]
 pub fn is_dir(path: &Path) -> bool {

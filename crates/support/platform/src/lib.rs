@@ -33,6 +33,8 @@ pub mod child_environment;
 mod dedicated_runtime;
 #[cfg(not(feature = "simulated"))]
 pub mod fs;
+#[cfg(all(target_os = "linux", not(feature = "simulated")))]
+mod gradual_removal;
 #[cfg(not(feature = "simulated"))]
 pub mod net;
 mod priority;

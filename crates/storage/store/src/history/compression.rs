@@ -256,7 +256,7 @@ impl Drop for SegmentCompression {
 pub(crate) fn remove_plain_files(dir: &Path, first: u64) -> Result<(), StoreError> {
     for name in [DiskName::HistoryLines(first), DiskName::HistoryIndex(first)] {
         disk::sync_dir(dir)?;
-        disk::remove_file(&dir.join(name.file_name()))?;
+        disk::remove_file_gradually(&dir.join(name.file_name()))?;
     }
     Ok(())
 }

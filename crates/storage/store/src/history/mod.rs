@@ -798,8 +798,8 @@ impl Drop for History {
 /// remainder, but lines without an index would be damage, so the removal of the lines is synced
 /// before the index is removed.
 fn remove_segment_files(dir: &Path, first: u64) -> Result<(), StoreError> {
-    disk::remove_file(&dir.join(DiskName::HistoryLines(first).file_name()))?;
-    disk::remove_file(&dir.join(DiskName::HistoryCompressed(first).file_name()))?;
+    disk::remove_file_gradually(&dir.join(DiskName::HistoryLines(first).file_name()))?;
+    disk::remove_file_gradually(&dir.join(DiskName::HistoryCompressed(first).file_name()))?;
     disk::sync_dir(dir)?;
     disk::remove_file(&dir.join(DiskName::HistoryIndex(first).file_name()))
 }

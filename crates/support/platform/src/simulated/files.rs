@@ -616,6 +616,8 @@ pub fn write_vectored_at(file: &File, pieces: &[IoSlice<'_>], offset: u64) -> io
 /// Does nothing: simulated disks have only what was synced.
 pub fn begin_writing(_file: &File, _range: Range<u64>) {}
 
+pub use self::remove_file as remove_file_gradually;
+
 /// Identifies a directory by its path on its disk, independent of where the disk is mounted.
 ///
 /// # Errors
