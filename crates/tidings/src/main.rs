@@ -12,6 +12,7 @@
 //!
 //! - `--output json` prints the JSON that the agent sent, with fields that this version does not know. The exceptions
 //!   are `server` and `snapshot restore`, which print the client's structs.
+//! - Only this crate knows the commit of the build, so a new commit recompiles no other crate.
 
 mod access;
 mod agents;

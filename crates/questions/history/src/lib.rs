@@ -29,6 +29,8 @@
 //!   so their memory does not grow with the archive.
 //! - Every later version reads the compact layout of indexes, because the archive keeps an index unchanged. Until
 //!   compression or the archive is in use, plain segments get the layout of earlier versions.
+//! - The columns that counts have filled exist only in memory, and an erasure empties them.
+//! - No column rules out an event of a topic that the caller may read only in part.
 
 mod archived_indexes;
 mod background;

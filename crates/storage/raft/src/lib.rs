@@ -60,6 +60,8 @@
 //!   both allow. The recorded value becomes shorter only after a day or after a confirmation, unless the change deletes
 //!   nothing.
 //! - One save of the history runs at a time, so a slow disk occupies one thread.
+//! - The uploader and the compressor share one compression of each segment. A file that was compressed in advance is
+//!   used only while the history still has the same lines.
 
 mod archiving;
 mod config;

@@ -25,6 +25,8 @@
 //! - `timeline`, `store`, `raft`, `spool` and `delivery` use these services only through `platform`; otherwise a
 //!   simulated run could not be repeated. Code that the simulation does not run is exempt, such as the sinks for files,
 //!   commands, NATS and Kafka.
+//! - Work with `Priority::Idle` may run twice. It has no side effects, does no I/O, and takes no lock of publishers or
+//!   readers.
 
 #[cfg(not(feature = "simulated"))]
 mod busy_poll;
