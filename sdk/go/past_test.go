@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -30,8 +31,12 @@ func utc(hour, minute int) time.Time { return time.Date(2020, 6, 1, hour, minute
 
 type fields = map[string]any
 
+var lastBackupID atomic.Int64
+
+// backup returns an event with a number as its ID. A random ID could contain a word that a test searches for.
 func backup(key, kind string, when time.Time, payload fields) Event {
-	return Event{Topic: "Backup", Type: kind, Key: key, Time: when, Payload: payload}
+	id := strconv.FormatInt(lastBackupID.Add(1), 10)
+	return Event{ID: id, Topic: "Backup", Type: kind, Key: key, Time: when, Payload: payload}
 }
 
 func must[Value any](value Value, err error) Value {
