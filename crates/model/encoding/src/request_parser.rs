@@ -11,7 +11,7 @@ use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqA
 use serde_json::value::RawValue;
 
 use crate::new_event::Text;
-use crate::{DEFAULT_NAMESPACE, EventError, Limits, NewEvent, Timestamp};
+use crate::{DEFAULT_NAMESPACE, EventError, Limits, NewEvent, Timestamp, beginning};
 
 impl<'a> NewEvent<'a> {
     /// Parses one event object.
@@ -124,6 +124,12 @@ impl<'l> LimitedParser<'l> {
     }
 }
 
+/// The error for a string in place of an object or a list. The parser's own error would escape the whole string, which
+/// takes a third of a second for the largest body. Visitors see such a string only through `deserialize_any`.
+fn unexpected_string<E: de::Error>(text: &str, expected: &dyn de::Expected) -> E {
+    E::invalid_type(de::Unexpected::Str(&beginning(text)), expected)
+}
+
 /// Describes why a request is malformed.
 fn detail_of(error: &serde_json::Error) -> String {
     let detail = error.to_string();
@@ -182,7 +188,7 @@ impl<'de> DeserializeSeed<'de> for RequestSeed<'_> {
     type Value = Vec<NewEvent<'de>>;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
-        deserializer.deserialize_map(self)
+        deserializer.deserialize_any(self)
     }
 }
 
@@ -195,6 +201,10 @@ impl<'de> Visitor<'de> for RequestSeed<'_> {
             RequestForm::Transaction => "an object with Events",
             RequestForm::Line => "an object with Events, or an event",
         })
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Self::Value, E> {
+        Err(unexpected_string(text, &self))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
@@ -236,7 +246,7 @@ impl<'de> DeserializeSeed<'de> for EventSeed<'_> {
     type Value = NewEvent<'de>;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<NewEvent<'de>, D::Error> {
-        deserializer.deserialize_map(self)
+        deserializer.deserialize_any(self)
     }
 }
 
@@ -245,6 +255,10 @@ impl<'de> Visitor<'de> for EventSeed<'_> {
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an event: an object with Topic and Type")
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Self::Value, E> {
+        Err(unexpected_string(text, &self))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<NewEvent<'de>, A::Error> {
@@ -351,7 +365,7 @@ impl<'de> DeserializeSeed<'de> for EventsSeed<'_> {
     type Value = Vec<NewEvent<'de>>;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
-        deserializer.deserialize_seq(self)
+        deserializer.deserialize_any(self)
     }
 }
 
@@ -360,6 +374,10 @@ impl<'de> Visitor<'de> for EventsSeed<'_> {
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a list of events")
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Self::Value, E> {
+        Err(unexpected_string(text, &self))
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Self::Value, A::Error> {
@@ -397,7 +415,7 @@ impl<'de> DeserializeSeed<'de> for KeysSeed<'_> {
     type Value = Vec<Cow<'de, str>>;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
-        deserializer.deserialize_seq(self)
+        deserializer.deserialize_any(self)
     }
 }
 
@@ -406,6 +424,10 @@ impl<'de> Visitor<'de> for KeysSeed<'_> {
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a list of strings")
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Self::Value, E> {
+        Err(unexpected_string(text, &self))
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Self::Value, A::Error> {

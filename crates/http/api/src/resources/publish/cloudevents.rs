@@ -34,7 +34,8 @@ pub(super) fn memory_bytes(body: &[u8], limits: &Limits) -> ApiResult<usize> {
     let controls = body
         .iter()
         .filter(|it| it.is_ascii_control() && !it.is_ascii_whitespace());
-    let (controls, limit) = (controls.count(), limits.event_bytes);
+    let limit = limits.event_bytes;
+    let controls = controls.take(limit + 1).count();
     if controls > limit {
         let bytes = body.len();
         return Err(EventError::EventTooLarge { bytes, limit }.into());
