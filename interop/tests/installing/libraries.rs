@@ -14,7 +14,8 @@ const GO_MODULE: &str = "tidings.example/tidings.git/sdk/go";
 
 /// The folder of a user's project, and the README of a library. `origin` in the folder is the repository.
 fn project(library: &str) -> Result<(TempDir, Readme)> {
-    let folder = tempfile::tempdir()?;
+    // npm names a project after its folder, and rejects a name that begins with a dot.
+    let folder = TempDir::with_prefix("project-")?;
     let repository = Repository::create(&folder.path().join("origin"))?;
     Ok((folder, Readme::read(library, &repository)?))
 }

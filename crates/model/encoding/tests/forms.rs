@@ -551,7 +551,12 @@ fn severity_and_summary_beside_the_topic_are_not_lost_silently() {
 
 #[test]
 fn error_quotes_only_the_beginning_of_a_misplaced_string() {
-    for form in ["@", r#"{"Events":@}"#, r#"{"Events":[@]}"#, r#"{"FilterKeys":@}"#] {
+    for form in [
+        "@",
+        r#"{"Events":@}"#,
+        r#"{"Events":[@]}"#,
+        r#"{"FilterKeys":@}"#,
+    ] {
         let json = form.replace('@', &format!("\"{}\"", "x".repeat(10_000)));
         let error = NewEvent::parse_line(json.as_bytes(), &Limits::default()).unwrap_err();
         let quoted = format!("string \"{}\", expected", "x".repeat(64));
