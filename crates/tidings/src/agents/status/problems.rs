@@ -14,7 +14,8 @@ const SILENCE_MS_MAX: u64 = 10_000;
 /// A line of the summary, and its color.
 type Problem = (Style, String);
 
-/// All problems. `sections` has the title of each section, and the names and values of its fields as they are printed.
+/// Lists the problems in a status. `sections` has the title of each section, and the name and formatted value of each
+/// of its fields.
 pub(super) fn list(
     status: &AgentStatus,
     sections: &[(String, Vec<(String, String)>)],
