@@ -269,6 +269,20 @@ pub(crate) fn write_zeros_direct(
     write_zeros(file, end, to - end)
 }
 
+/// Reserves the blocks of `from..to` without writing them. They read as zeros. Returns `false` if the file system
+/// cannot do that, or has no space.
+#[cfg(all(target_os = "linux", not(feature = "simulated")))]
+pub(crate) fn reserve_blocks(file: &File, from: u64, to: u64) -> bool {
+    let flags = rustix::fs::FallocateFlags::empty();
+    rustix::fs::fallocate(file, flags, from, to - from).is_ok()
+}
+
+/// Only Linux has this call.
+#[cfg(not(all(target_os = "linux", not(feature = "simulated"))))]
+pub(crate) fn reserve_blocks(_: &File, _: u64, _: u64) -> bool {
+    false
+}
+
 /// Lists the files in a folder by name, without unfinished ones. With `clean`, removes unfinished
 /// files of an earlier run.
 pub(crate) fn list(dir: &Path, clean: bool) -> Result<Vec<(String, PathBuf)>, StoreError> {

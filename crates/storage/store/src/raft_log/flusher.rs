@@ -301,6 +301,7 @@ impl Flusher {
         #[cfg(test)]
         let took = self.shared.injected.sync_took(took);
         self.shared.state.lock().sync_policy.record_sync(took);
+        self.preallocator.record_flush(staged.bytes);
         active.end += staged.bytes;
         self.shared.update(Update::Flushed {
             offsets: std::mem::take(&mut staged.offsets),

@@ -6,11 +6,15 @@
 //! in steps that double: a small agent is ready after the first step. Purged segments become spare
 //! ones, up to [`SPARE_SEGMENTS_MAX`], so a log that is purged as it grows soon needs almost no
 //! more filling.
+//!
+//! While flushes are large, the bandwidth of the disk limits publishers, and zeros would take a third of it. The thread
+//! then only reserves the blocks, which still keeps other programs from taking the log's space.
 
 use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -29,6 +33,11 @@ pub(crate) const FIRST_FILL_BYTES: u64 = 4 * 1024 * 1024;
 /// How long the thread leaves the disk to others after each piece, as a multiple of the time that the piece took. The
 /// next segment is still ready long before it is needed.
 const PAUSE_FACTOR: u32 = 3;
+
+/// From this mean size of a flush on, its zeros take longer to write than the changes of the file system that they save.
+const LARGE_FLUSH_BYTES: u64 = 32 << 10;
+/// The latest flush has this share in the mean.
+const FLUSH_WEIGHT: u64 = 8;
 
 /// A task for the thread. At most one of each kind is queued or running.
 enum Task {
@@ -156,6 +165,8 @@ struct Shared {
     dir: PathBuf,
     state: Mutex<State>,
     changed: Condvar,
+    /// Only the flusher changes it.
+    mean_flush_bytes: AtomicU64,
     #[cfg(test)]
     injected: Arc<super::tests::InjectedFaults>,
 }
@@ -179,6 +190,7 @@ impl Preallocator {
                 ..State::default()
             }),
             changed: Condvar::new(),
+            mean_flush_bytes: AtomicU64::new(0),
             #[cfg(test)]
             injected,
         });
@@ -201,6 +213,13 @@ impl Preallocator {
         SpareSwitch {
             shared: Arc::clone(&self.shared),
         }
+    }
+
+    /// Notes the size of a flush, which decides whether zeros are worth writing.
+    pub(crate) fn record_flush(&self, bytes: u64) {
+        let mean = &self.shared.mean_flush_bytes;
+        let sum = mean.load(Ordering::Relaxed) * (FLUSH_WEIGHT - 1) + bytes;
+        mean.store(sum / FLUSH_WEIGHT, Ordering::Relaxed);
     }
 
     /// Begins to fill the file with zeros up to `to`, unless the previous extension is not
@@ -415,9 +434,7 @@ impl Shared {
         let written = disk::open_existing(path)
             .map_err(io::Error::other)
             .and_then(|file| {
-                disk::write_zeros_direct(path, &file, from, to.max(from), &|took| {
-                    self.pause(took)
-                })?;
+                self.allocate(path, &file, from, to.max(from))?;
                 Ok(file)
             });
         let file = match written {
@@ -437,13 +454,22 @@ impl Shared {
         }
     }
 
+    /// Afterwards, `from..to` of the file reads as zeros.
+    fn allocate(&self, path: &Path, file: &File, from: u64, to: u64) -> io::Result<()> {
+        let has_large_flushes = self.mean_flush_bytes.load(Ordering::Relaxed) >= LARGE_FLUSH_BYTES;
+        if has_large_flushes && disk::reserve_blocks(file, from, to) {
+            return Ok(());
+        }
+        disk::write_zeros_direct(path, file, from, to, &|took| self.pause(took))
+    }
+
     fn create_spare(&self, place: u8, bytes: u64) -> io::Result<()> {
         let path = self.spare_path(place);
         let temporary = path.with_extension(&TEMPORARY_SUFFIX[1..]);
         let made = disk::open_or_create(&temporary)
             .map_err(io::Error::other)
             .and_then(|file| {
-                disk::write_zeros_direct(&temporary, &file, 0, bytes, &|took| self.pause(took))?;
+                self.allocate(&temporary, &file, 0, bytes)?;
                 file.sync_data()
             })
             .and_then(|()| fs::rename(&temporary, &path));

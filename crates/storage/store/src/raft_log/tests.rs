@@ -548,6 +548,34 @@ fn segments_grow_in_steps_and_are_reused_after_a_purge() {
     );
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+fn large_flushes_fill_reserved_space_and_survive_a_restart() {
+    use std::os::unix::fs::MetadataExt as _;
+
+    let dir = tempfile::tempdir().unwrap();
+    let config = RaftLogConfig {
+        segment_bytes: 8 << 20,
+        ..RaftLogConfig::default()
+    };
+    let payload = |index: u64| vec![index as u8 + 1; if index < 200 { 100_000 } else { 10 }];
+    let log = open(dir.path(), config.clone());
+    for index in 0..210 {
+        log.append_and_wait(vec![record(index, &payload(index))])
+            .unwrap();
+    }
+    drop(log);
+    for file in fs::read_dir(dir.path()).unwrap() {
+        let metadata = file.unwrap().metadata().unwrap();
+        assert!(metadata.blocks() * 512 >= metadata.len(), "no holes");
+    }
+    let (log, state) = RaftLog::open(dir.path(), config).unwrap();
+    assert!(state.torn.is_none());
+    for (index, record) in (0..).zip(log.read(0..210).unwrap()) {
+        assert!(record.parts.concat() == payload(index), "record {index}");
+    }
+}
+
 /// The spare segments and their sizes.
 fn spares(dir: &Path) -> Vec<(String, u64)> {
     let mut found: Vec<_> = fs::read_dir(dir)
