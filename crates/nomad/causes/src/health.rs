@@ -4,22 +4,10 @@ use std::borrow::Cow;
 
 use serde_json::Value;
 use tidings_cause_rules::{Health, Json, ObjectId, Observation, Sign, has_any};
-use tidings_encoding::{EventView, Timestamp, fields_of, items_of, string_of, text_from_field};
+use tidings_encoding::{EventView, fields_of, items_of, string_of};
 
+use crate::fields::Fields;
 use crate::job::{JOB, NODE};
-
-/// Large fields of objects that are not decoded, because that would take most of the time. Only `TaskStates` tells
-/// something about health, and [`task_failure`] reads it as text.
-const SKIPPED_FIELDS: [&str; 8] = [
-    "AllocatedResources",
-    "Job",
-    "Metrics",
-    "NetworkStatus",
-    "Resources",
-    "TaskGroups",
-    "TaskResources",
-    "TaskStates",
-];
 
 pub(crate) fn selectors(id: &ObjectId) -> Vec<String> {
     match &*id.topic {
@@ -32,59 +20,41 @@ pub(crate) fn selectors(id: &ObjectId) -> Vec<String> {
 }
 
 pub(crate) fn observe(event: &EventView<'_>) -> Option<Observation> {
-    observe_payload(event, &decode_payload(event.payload())?)
+    let payload = Fields::of(event.payload());
+    let object = payload.object(&event.topic())?;
+    observe_object(ObjectId::of(event), &object, payload.is_true("Deleted"))
 }
 
-/// A payload without the [`SKIPPED_FIELDS`] of its object.
-pub(crate) fn decode_payload(payload: &str) -> Option<Value> {
-    fn object_of<'a>(
-        fields: impl Iterator<Item = (Cow<'a, str>, &'a str)>,
-        decode: impl Fn(&str) -> Option<Value>,
-    ) -> Option<Value> {
-        let fields = fields.map(|(name, json)| Some((name.into_owned(), decode(json)?)));
-        fields.collect::<Option<_>>().map(Value::Object)
-    }
-    let decode = |json: &str| serde_json::from_str(json).ok();
-    object_of(fields_of(payload), |json| match json.starts_with('{') {
-        true => {
-            let kept = fields_of(json).filter(|(name, _)| !SKIPPED_FIELDS.contains(&&**name));
-            object_of(kept, decode)
-        }
-        false => decode(json),
-    })
-}
-
-pub(crate) fn observe_payload(event: &EventView<'_>, payload: &Value) -> Option<Observation> {
-    let id = ObjectId::of(event);
-    let object = payload.get(&id.topic)?;
-    let job = id.sibling(JOB, object["JobID"].text());
+/// `object` is the field of the payload that has the name of the topic.
+pub(crate) fn observe_object(
+    id: ObjectId,
+    object: &Fields<'_>,
+    is_deleted: bool,
+) -> Option<Observation> {
+    let job = id.sibling(JOB, &object.text("JobID"));
     let instance = |health, text: &str| Observation {
         instance: id.key.clone(),
-        started: object["CreateTime"]
-            .as_i64()
-            .map(|it| Timestamp::from_unix_micros(it / 1_000)),
-        node: object["NodeID"].as_str().map(|it| job.in_cluster(NODE, it)),
+        started: object.time("CreateTime"),
+        node: object.string("NodeID").map(|it| job.in_cluster(NODE, &it)),
         ..Observation::new(job.clone(), health, text)
     };
-    match (&*id.topic, object["Status"].text()) {
-        ("Allocation", _) if payload["Deleted"] == true => Some(instance(Health::Ended, "")),
+    match (&*id.topic, &*object.text("Status")) {
+        ("Allocation", _) if is_deleted => Some(instance(Health::Ended, "")),
         ("Allocation", _) => {
-            let (health, text) = of_allocation(object, task_failure(event.payload()));
+            let (health, text) = of_allocation(object);
             Some(instance(health, &text))
         }
         ("TaskOutput", _) => {
-            let lines = ["Stdout", "Stderr"]
-                .into_iter()
-                .flat_map(|it| object[it].items().iter().chain([&object[it]]));
+            let streams = ["Stdout", "Stderr"].map(|it| object.decode(it));
+            let lines = streams.iter().flat_map(|it| it.items().iter().chain([it]));
             Some(instance(
                 Health::Unknown,
                 &lines.map(Json::text).collect::<Vec<_>>().join("\n"),
             ))
         }
-        ("Evaluation", status)
-            if status != "canceled" && object["FailedTGAllocs"].members().next().is_some() =>
-        {
-            let text: String = object["FailedTGAllocs"]
+        ("Evaluation", status) if status != "canceled" && object.has_members("FailedTGAllocs") => {
+            let text: String = object
+                .decode("FailedTGAllocs")
                 .members()
                 .map(|(_, it)| why_unplaced(it))
                 .collect();
@@ -94,7 +64,7 @@ pub(crate) fn observe_payload(event: &EventView<'_>, payload: &Value) -> Option<
                 &text,
             ))
         }
-        ("Evaluation", "complete") if object["TriggeredBy"] == "queued-allocs" => {
+        ("Evaluation", "complete") if object.text("TriggeredBy") == "queued-allocs" => {
             Some(Observation::new(job, Health::Healthy, ""))
         }
         ("Deployment", "failed") => Some(Observation::new(
@@ -134,14 +104,14 @@ fn why_unplaced(metrics: &Value) -> String {
 }
 
 /// The last failure of an allocation's task since its start, unless that task runs. Of several, the least.
-fn task_failure(payload: &str) -> Option<(Sign, String)> {
+fn task_failure(allocation: &Fields<'_>) -> Option<(Sign, String)> {
     fn text_of<'a>(object: &'a str, name: &str) -> Cow<'a, str> {
         let field = fields_of(object).find(|(it, _)| it == name);
         field
             .and_then(|(_, json)| string_of(json))
             .unwrap_or_default()
     }
-    let tasks = text_from_field(text_from_field(payload, "Allocation")?, "TaskStates")?;
+    let tasks = allocation.json("TaskStates")?;
     let failures = fields_of(tasks).filter_map(|(_, task)| {
         let (mut is_troubled, mut events) = (false, "");
         for (name, json) in fields_of(task) {
@@ -161,16 +131,21 @@ fn task_failure(payload: &str) -> Option<(Sign, String)> {
     failures.min()
 }
 
-fn of_allocation(allocation: &Value, failure: Option<(Sign, String)>) -> (Health, String) {
+fn of_allocation(allocation: &Fields<'_>) -> (Health, String) {
+    let (failure, desired) = (task_failure(allocation), allocation.text("DesiredStatus"));
+    let is_unhealthy = |it: Fields<'_>| it.json("Healthy") == Some("false");
     let (sign, text) = failure.map_or((None, String::new()), |(sign, text)| (Some(sign), text));
-    let health = match (allocation["ClientStatus"].text(), sign) {
+    let health = match (&*allocation.text("ClientStatus"), sign) {
         ("lost" | "unknown", _) => Health::Failed(Sign::NodeLost),
-        _ if allocation["DesiredStatus"] == "evict" => Health::Failed(Sign::Preempted),
+        _ if desired == "evict" => Health::Failed(Sign::Preempted),
         ("complete", _) => Health::Ended,
-        _ if allocation["DesiredStatus"] == "stop" => Health::Ended,
+        _ if desired == "stop" => Health::Ended,
         ("failed", sign) => Health::Failed(sign.unwrap_or(Sign::Crash)),
         (_, Some(sign)) => Health::Failed(sign),
-        _ if allocation["DeploymentStatus"]["Healthy"] == false => {
+        _ if allocation
+            .object("DeploymentStatus")
+            .is_some_and(is_unhealthy) =>
+        {
             Health::Failing(Sign::ProbeFailure)
         }
         ("running", _) => Health::Healthy,
@@ -229,20 +204,13 @@ mod tests {
             ("pending", Value::Null, false),
         ] {
             let task = json!({ "Events": events, "Failed": false, "State": state });
-            let payload = json!({ "Allocation": { "ID": "a", "TaskStates": { "web": task } } });
+            let allocation = json!({ "ID": "a", "TaskStates": { "web": task } }).to_string();
             let expected = is_failure.then(|| (Sign::Crash, "Exit Code: 1".to_owned()));
-            assert_eq!(task_failure(&payload.to_string()), expected, "{payload}");
+            assert_eq!(
+                task_failure(&Fields::of(&allocation)),
+                expected,
+                "{allocation}"
+            );
         }
-    }
-
-    #[test]
-    fn decoded_payload_lacks_only_the_skipped_fields_of_its_object() {
-        let mut payload = json!({
-            "Deleted": true,
-            "Job": { "Stop": true, "TaskGroups": [], "Meta": { "Metrics": { "Job": "\"" } } },
-        });
-        let decoded = decode_payload(&payload.to_string());
-        payload["Job"].as_object_mut().unwrap().remove("TaskGroups");
-        assert_eq!(decoded, Some(payload));
     }
 }

@@ -4,6 +4,7 @@
 //! provides and needs, `relations` makes edges of that, `health` reads symptoms, and `effects` judges changes.
 
 mod effects;
+mod fields;
 mod health;
 mod job;
 mod relations;

@@ -1,10 +1,10 @@
 //! Tells the failures that need attention from those of normal operation.
 
-use serde_json::Value;
 use tidings_cause_rules::{Json, ObjectId, Sign, Vital, VitalState, World};
-use tidings_encoding::{EventView, Timestamp};
+use tidings_encoding::EventView;
 
-use crate::health::{self, decode_payload, observe_payload};
+use crate::fields::Fields;
+use crate::health::{self, observe_object};
 use crate::job::{JOB, NODE, job};
 
 /// What Nomad appends to the ID of a job for each of its runs.
@@ -26,32 +26,31 @@ pub(crate) fn selectors(id: &ObjectId, world: &dyn World) -> Vec<String> {
 
 pub(crate) fn vital(event: &EventView<'_>, world: &dyn World) -> Option<Vital> {
     let id = ObjectId::of(event);
-    let payload = decode_payload(event.payload())?;
-    let object = payload.get(&id.topic)?;
-    let is_deleted = payload["Deleted"] == true;
-    match (&*id.topic, object["Status"].text()) {
+    let payload = Fields::of(event.payload());
+    let (object, is_deleted) = (&payload.object(&id.topic)?, payload.is_true("Deleted"));
+    match (&*id.topic, &*object.text("Status")) {
         (JOB, _) => {
-            return (is_deleted || object["Stop"] == true)
+            return (is_deleted || object.is_true("Stop"))
                 .then(|| Vital::new(id, VitalState::Stopped));
         }
         // Administrators and autoscalers drain a node before they shut it down.
         (NODE, _)
             if is_deleted
-                || object["SchedulingEligibility"] == "ineligible"
+                || object.text("SchedulingEligibility") == "ineligible"
                 || event.type_() == "NodeDeregistration" =>
         {
             return Some(Vital::new(id, VitalState::Gone));
         }
         ("Evaluation" | "Deployment", _) if is_deleted => return None,
         // Each evaluation places all that the job lacks.
-        ("Evaluation", "complete") if object["FailedTGAllocs"].members().next().is_none() => {
-            let job = id.sibling(JOB, object["JobID"].text());
+        ("Evaluation", "complete") if !object.has_members("FailedTGAllocs") => {
+            let job = id.sibling(JOB, &object.text("JobID"));
             return Some(Vital::new(parent_of(job), VitalState::Works));
         }
         _ => {}
     }
-    let mut vital = Vital::from(observe_payload(event, &payload)?);
-    match (&*id.topic, vital.state) {
+    let mut vital = Vital::from(observe_object(id, object, is_deleted)?);
+    match (&*event.topic(), vital.state) {
         ("Deployment", VitalState::Works) => vital.state = VitalState::Recovered,
         ("Allocation", _) => judge_allocation(object, &mut vital, world),
         _ => {}
@@ -66,33 +65,32 @@ fn parent_of(mut id: ObjectId) -> ObjectId {
     id
 }
 
-fn judge_allocation(allocation: &Value, vital: &mut Vital, world: &dyn World) {
+fn judge_allocation(allocation: &Fields<'_>, vital: &mut Vital, world: &dyn World) {
     let version = world.current(&vital.object);
     let job_type = version.as_ref().map_or("", |it| job(it)["Type"].text());
     let is_batch = job_type.ends_with("batch") || parent_of(vital.object.clone()) != vital.object;
     // A replacement has the same name, such as `web.app[0]`. All allocations of a system job have the same.
-    if let Some(name) = allocation["Name"].as_str() {
+    if let Some(name) = allocation.string("Name") {
         let node = if job_type.starts_with("sys") {
-            allocation["NodeID"].text()
+            allocation.text("NodeID")
         } else {
-            ""
+            "".into()
         };
         vital.slot = format!(
             "{}{node}",
-            name.strip_prefix(&vital.object.key).unwrap_or(name)
+            name.strip_prefix(&vital.object.key).unwrap_or(&name)
         );
     }
-    let status = allocation["ClientStatus"].text();
+    let status = allocation.text("ClientStatus");
     let has_successor =
-        ["FollowupEvalID", "NextAllocation"].map(|it| !allocation[it].text().is_empty());
+        ["FollowupEvalID", "NextAllocation"].map(|it| !allocation.text(it).is_empty());
     vital.state = match vital.state {
         // The scheduler replaces it, or reports that it cannot.
         VitalState::Stumbles(Sign::NodeLost | Sign::Preempted) => vital.state,
         VitalState::Stumbles(sign)
             if is_batch && status == "failed" && has_successor == [false; 2] =>
         {
-            let modified = allocation["ModifyTime"].as_i64();
-            vital.since = modified.map(|it| Timestamp::from_unix_micros(it / 1_000));
+            vital.since = allocation.time("ModifyTime");
             VitalState::GaveUp(sign)
         }
         VitalState::Stumbles(Sign::MissingReference) => VitalState::Fails(Sign::MissingReference),
