@@ -8,7 +8,7 @@ use std::time::SystemTime;
 
 use anyhow::{Result, ensure};
 use serde_json::value::RawValue;
-use tidings_encoding::{Index, Limits, NewEvent, Timestamp};
+use tidings_encoding::{Index, Limits, NewEvent, Payload, Timestamp};
 use tidings_generator::{ClusterEvent, LargeCluster};
 use tidings_kubernetes_follower::Effect;
 use tidings_raft::{Replica, ReplicaConfig};
@@ -85,7 +85,7 @@ impl<'a> Writer<'a> {
             node: None,
             source: Some(recorded.source.into()),
             report_key: None,
-            payload: Cow::Borrowed(serde_json::from_str::<&RawValue>(&it.payload)?),
+            payload: Payload::from(serde_json::from_str::<&RawValue>(&it.payload)?),
         };
         let (group, stamper, limits) = (&mut self.group, &mut self.stamper, &Limits::default());
         stamper.set_time(Timestamp::from_unix_micros(time_ms * 1_000));

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use serde_json::value::RawValue;
-use tidings_encoding::{EventView, Index, NewEvent, Timestamp};
+use tidings_encoding::{EventView, Index, NewEvent, Payload, Timestamp};
 
 use crate::model::{Kind, Model, Version};
 use crate::origin::RECONCILED;
@@ -199,7 +199,7 @@ impl<M: Model> Change<M> {
             node: None,
             source: Some(Cow::Borrowed(M::ID)),
             report_key: None,
-            payload: Cow::Owned(payload(&marks, &fields)?),
+            payload: Payload::from(payload(&marks, &fields)?),
         })
     }
 

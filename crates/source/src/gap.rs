@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use serde_json::value::to_raw_value;
-use tidings_encoding::{NewEvent, Timestamp};
+use tidings_encoding::{NewEvent, Payload, Timestamp};
 
 use crate::gap_reason::GapReason;
 use crate::model::Model;
@@ -142,7 +142,7 @@ impl Gap {
             node: None,
             source: Some(Cow::Borrowed(M::ID)),
             report_key: None,
-            payload: Cow::Owned(
+            payload: Payload::from(
                 to_raw_value(&json!({ "Gap": fields })).expect("all keys are strings"),
             ),
         }

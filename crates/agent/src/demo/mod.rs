@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 use futures_util::Stream;
 use serde_json::value::RawValue;
 use tidings_api::{Backend, CommandResult, ProposeFailure};
-use tidings_encoding::{EventError, Index, Limits, NewEvent, Timestamp};
+use tidings_encoding::{EventError, Index, Limits, NewEvent, Payload, Timestamp};
 use tidings_generator::{Action, Day, Step, demo_steps};
 use tidings_timeline::{CommandGroup, EncodedCommands, EntryChange, Outcome, Stamper};
 use tokio::sync::mpsc;
@@ -169,7 +169,7 @@ impl<Steps: Iterator<Item = Step>> Encoder<'_, Steps> {
             node: Some(step.node.into()),
             source: Some(step.source.into()),
             report_key: None,
-            payload: std::borrow::Cow::Owned(RawValue::from_string(step.payload)?),
+            payload: Payload::from(RawValue::from_string(step.payload)?),
         };
         // The generated Id has this time too, and `at` counts a change from the time in its Id.
         let (stamper, limits) = (&mut self.stamper, self.limits);

@@ -4,13 +4,12 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures_util::future::BoxFuture;
-use serde_json::value::RawValue;
 use tidings_api::{
     Backend, CommandResult, ProposeFailure, RequestMemory, gluster_event, parsing_bytes,
     payload_validators, reserved_name_reason,
 };
 use tidings_api_types::ErrorCode;
-use tidings_encoding::{DEFAULT_NAMESPACE, Limits, NewEvent, tree_bytes};
+use tidings_encoding::{DEFAULT_NAMESPACE, Limits, NewEvent, Payload, tree_bytes};
 use tidings_event_types::PayloadValidatorCache;
 use tidings_events_socket::{Accepted, EventSink, NotAccepted, Rejection, Submitted};
 use tidings_gluster::{GlusterEvent, TextLineError};
@@ -198,7 +197,7 @@ fn parse_text(line: &str, now: i64, server: &str) -> Result<NewEvent<'static>, R
         node: None,
         source: None,
         report_key: None,
-        payload: std::borrow::Cow::Borrowed(RawValue::NULL),
+        payload: Payload::NULL,
     })
 }
 

@@ -1,7 +1,5 @@
 //! Events about webhooks: one fails, recovers, is disabled, loses its owner, or has given up events.
 
-use std::borrow::Cow;
-
 use serde_json::json;
 use serde_json::value::RawValue;
 use tidings_encoding::NewEvent;
@@ -99,7 +97,7 @@ impl Notice {
             node: None,
             source: None,
             report_key: None,
-            payload: Cow::Borrowed(payload),
+            payload: payload.into(),
         })
     }
 }

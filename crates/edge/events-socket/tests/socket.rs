@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use tidings_encoding::{Index, Limits, NewEvent, Timestamp};
+use tidings_encoding::{Index, Limits, NewEvent, Payload, Timestamp};
 use tidings_events_socket::{
     Accepted, BindError, EventSink, EventsSocket, NotAccepted, Rejection, SocketConfig,
     SocketCounters, Submitted,
@@ -94,7 +94,7 @@ impl EventSink for MemorySink {
             node: None,
             source: None,
             report_key: None,
-            payload: std::borrow::Cow::Owned(event.payload.into_owned()),
+            payload: Payload::from(serde_json::value::to_raw_value(&event.payload).unwrap()),
         })
     }
 }

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use http::HeaderMap;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use tidings_encoding::{NewEvent, Timestamp};
+use tidings_encoding::{NewEvent, Payload, Timestamp};
 
 /// The `Source` of all events of inboxes.
 pub const SOURCE: &str = "inbox";
@@ -102,7 +102,7 @@ impl MappedEvent {
             node: Some(Cow::from(&self.node)),
             source: Some(SOURCE.into()),
             report_key: None,
-            payload: Cow::Borrowed(&self.payload),
+            payload: Payload::from(&*self.payload),
         }
     }
 }

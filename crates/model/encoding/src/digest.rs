@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::DEFAULT_NAMESPACE;
-use crate::json_text::{is_plain, push_escaped};
+use crate::json::text::{is_plain, push_escaped};
 
 /// The hash of one topic, key or filter key.
 ///
@@ -142,7 +142,7 @@ impl DigestFilter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::json_text::escaped;
+    use crate::json::text::escaped;
     use proptest::prelude::*;
 
     #[test]

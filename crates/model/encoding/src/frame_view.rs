@@ -5,8 +5,8 @@ use memchr::memmem::Finder;
 use thiserror::Error;
 
 use crate::digest::{Digest, RouteHash};
-use crate::json_cursor::unescape;
-use crate::json_skip::{end_of_container, end_of_string};
+use crate::json::cursor::unescape;
+use crate::json::skip::{end_of_container, end_of_string};
 use crate::{Index, Timestamp};
 
 /// Begins the only optional field of an event.
@@ -293,7 +293,7 @@ impl<'a> FrameWalk<'a> {
     /// # Errors
     /// When the line is not UTF-8, or does not begin like a frame.
     pub fn new(line: &'a [u8]) -> Result<FrameWalk<'a>, FrameError> {
-        let text = std::str::from_utf8(line).map_err(|source| FrameError::NotText {
+        let text = simdutf8::compat::from_utf8(line).map_err(|source| FrameError::NotText {
             at: source.valid_up_to(),
         })?;
         let mut walk = FrameWalk {

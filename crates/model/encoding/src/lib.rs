@@ -36,18 +36,16 @@ mod frame_filter;
 mod frame_view;
 mod id_mark;
 mod index;
-mod json_cursor;
-mod json_skip;
-mod json_text;
+mod json;
 mod limits;
+mod minified_request;
 mod namespace_set;
 mod new_event;
-mod readable;
+mod payload;
 mod request_parser;
 mod search_text;
 mod severity;
 mod timestamp;
-mod tree_bytes;
 
 pub use cloudevents::{from_cloudevent, from_cloudevent_batch, to_cloudevent};
 pub use description::{Description, Output, RolloutStep};
@@ -57,22 +55,24 @@ pub use frame_filter::{FrameFilter, Selected, TopicNamespace, Visibility, incide
 pub use frame_view::{EventView, FrameError, FrameView, FrameWalk};
 pub use id_mark::IdMark;
 pub use index::Index;
-pub use json_cursor::{
+pub use json::blocks::{BLOCK_BYTES, bits_where};
+pub use json::cursor::{
     JsonCursor, Scalar, fields_of, items_of, scalars_of, string_of, text_from_field, unescape,
 };
-pub use json_skip::{ContainerScan, bits_of, end_of_string};
-pub use json_text::{
+pub use json::readable::{NUMBER_BYTES_MAX, check_readable, make_readable};
+pub use json::skip::{ContainerScan, end_of_string};
+pub use json::text::{
     escaped, is_plain, may_escape_differently, may_have_optional_escapes, push_json_string,
     push_minified, unescaped, without_optional_escapes,
 };
+pub use json::tree_bytes::tree_bytes;
 pub use limits::Limits;
 pub use namespace_set::NamespaceSet;
 pub use new_event::{NewEvent, Stamp};
-pub use readable::{NUMBER_BYTES_MAX, check_readable, make_readable};
+pub use payload::Payload;
 pub use search_text::filter_with_search;
 pub use severity::{Severity, SeverityError};
 pub use timestamp::{TimeText, Timestamp, TimestampError};
-pub use tree_bytes::tree_bytes;
 
 /// The line that keeps an idle stream alive; also the first line of every stream.
 ///

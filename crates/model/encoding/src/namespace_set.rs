@@ -1,5 +1,5 @@
 use crate::DEFAULT_NAMESPACE;
-use crate::json_text::escaped;
+use crate::json::text::escaped;
 
 /// The namespaces that a subscriber wants. Events without a namespace always match.
 #[derive(Clone, Debug, PartialEq, Eq)]

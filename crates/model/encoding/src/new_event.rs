@@ -3,13 +3,11 @@ use std::fmt;
 
 use serde::de::{self, Deserializer, Visitor};
 use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
 
 use crate::error::beginning;
-use crate::json_text::{push_json_string, push_minified};
-use crate::readable::check_readable;
+use crate::json::text::push_json_string;
 use crate::timestamp::TimeText;
-use crate::{EventError, Limits, Timestamp};
+use crate::{EventError, Limits, Payload, Timestamp};
 
 /// An event from a publisher, borrowed from the request where possible.
 ///
@@ -40,7 +38,7 @@ pub struct NewEvent<'a> {
     /// different nodes within some seconds become one event. Not part of the frame.
     pub report_key: Option<Cow<'a, str>>,
     /// An object or null, written unchanged except for white space.
-    pub payload: Cow<'a, RawValue>,
+    pub payload: Payload<'a>,
 }
 
 /// Values for the fields that the publisher left out.
@@ -220,8 +218,7 @@ impl NewEvent<'_> {
             push_json_string(stamp.publisher, out);
         }
         out.extend_from_slice(b",\"Payload\":");
-        check_readable(self.payload.get())?;
-        push_minified(self.payload.get(), limits.payload_depth, out)?;
+        self.payload.push(limits.payload_depth, out)?;
         out.push(b'}');
         Ok(())
     }
@@ -307,7 +304,7 @@ impl Serialize for NewEvent<'_> {
         if let Some(key) = &self.report_key {
             map.serialize_entry("ReportKey", key)?;
         }
-        map.serialize_entry("Payload", &*self.payload)?;
+        map.serialize_entry("Payload", &self.payload)?;
         map.end()
     }
 }

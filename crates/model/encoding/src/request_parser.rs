@@ -11,7 +11,10 @@ use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqA
 use serde_json::value::RawValue;
 
 use crate::new_event::Text;
-use crate::{DEFAULT_NAMESPACE, EventError, Limits, NewEvent, Timestamp, beginning};
+use crate::{
+    DEFAULT_NAMESPACE, EventError, Limits, NewEvent, Payload, Timestamp, beginning,
+    minified_request,
+};
 
 impl<'a> NewEvent<'a> {
     /// Parses one event object.
@@ -49,7 +52,7 @@ impl<'a> NewEvent<'a> {
 
 /// The expected form of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum RequestForm {
+pub(crate) enum RequestForm {
     /// One event.
     Event,
     /// `{"Events":[…]}`.
@@ -142,6 +145,16 @@ fn detail_of(error: &serde_json::Error) -> String {
 
 /// Parses a request of this form into its events.
 fn read_events<'a>(
+    json: &'a [u8],
+    form: RequestForm,
+    limits: &Limits,
+) -> Result<Vec<NewEvent<'a>>, EventError> {
+    let events = minified_request::read_events(json, form == RequestForm::Line, limits);
+    events.map_or_else(|| read_any_events(json, form, limits), Ok)
+}
+
+/// The same without the shortcut for minified requests.
+pub(crate) fn read_any_events<'a>(
     json: &'a [u8],
     form: RequestForm,
     limits: &Limits,
@@ -272,7 +285,7 @@ impl<'de> Visitor<'de> for EventSeed<'_> {
     }
 }
 
-fn empty_event<'a>() -> NewEvent<'a> {
+pub(crate) fn empty_event<'a>() -> NewEvent<'a> {
     NewEvent {
         topic: Cow::Borrowed(""),
         r#type: Cow::Borrowed(""),
@@ -284,7 +297,7 @@ fn empty_event<'a>() -> NewEvent<'a> {
         node: None,
         source: None,
         report_key: None,
-        payload: Cow::Borrowed(RawValue::NULL),
+        payload: Payload::NULL,
     }
 }
 
@@ -341,7 +354,7 @@ fn read_field<'de, A: MapAccess<'de>>(
         Field::Time => event.time = map.next_value::<Option<Timestamp>>()?,
         Field::Payload => {
             let payload: &'de RawValue = map.next_value()?;
-            event.payload = Cow::Borrowed(payload);
+            event.payload = payload.into();
         }
         Field::Index | Field::Publisher => {
             map.next_value::<IgnoredAny>()?;

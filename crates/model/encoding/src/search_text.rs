@@ -1,6 +1,6 @@
 //! How clients and servers write a search as part of a filter.
 
-use crate::json_text::push_json_string;
+use crate::json::text::push_json_string;
 
 /// The text of a filter that is true of the events that match both `filter` and `search`. Servers of versions without
 /// searches reject it.

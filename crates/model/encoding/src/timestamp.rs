@@ -1,7 +1,12 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 use std::{fmt, str::FromStr};
 
+use jiff::civil::DateTime;
+use jiff::tz::Offset;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+
+/// The text of a time, with zeros in place of its digits.
+const TEXT_FORM: &TimeText = b"0000-00-00T00:00:00.000000Z";
 
 /// A time in microseconds since 1970-01-01T00:00:00Z; written as RFC 3339 in UTC with six digits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -48,7 +53,7 @@ impl Timestamp {
         let days = self.0.div_euclid(86_400_000_000);
         let mut rest = self.0.rem_euclid(86_400_000_000) as u64;
         let (year, month, day) = civil_from_days(days);
-        let mut out = *b"0000-00-00T00:00:00.000000Z";
+        let mut out = *TEXT_FORM;
         put_digits(&mut out[0..4], year as u64);
         put_digits(&mut out[5..7], month);
         put_digits(&mut out[8..10], day);
@@ -60,6 +65,26 @@ impl Timestamp {
         put_digits(&mut out[11..13], rest / 60);
         out
     }
+}
+
+/// The inverse of [`Timestamp::text`], which is several times as fast as the parser of all forms.
+fn parse_own_text(text: &str) -> Option<Timestamp> {
+    let text: &TimeText = text.as_bytes().try_into().ok()?;
+    let has_form = text.iter().zip(TEXT_FORM).fold(true, |all, (byte, form)| {
+        all & (byte.wrapping_sub(*form) <= if *form == b'0' { 9 } else { 0 })
+    });
+    has_form.then_some(())?;
+    let number = |digits: &[u8]| {
+        digits
+            .iter()
+            .fold(0, |sum, it| 10 * sum + i32::from(it - b'0'))
+    };
+    let two = |at: usize| number(&text[at..at + 2]) as i8;
+    let (year, nanos) = (number(&text[..4]) as i16, number(&text[20..26]) * 1_000);
+    let time = DateTime::new(year, two(5), two(8), two(11), two(14), two(17), nanos).ok()?;
+    Some(Timestamp(
+        Offset::UTC.to_timestamp(time).ok()?.as_microsecond(),
+    ))
 }
 
 /// Writes `value` right-aligned with leading zeros.
@@ -114,6 +139,9 @@ impl FromStr for Timestamp {
     type Err = TimestampError;
 
     fn from_str(text: &str) -> Result<Timestamp, TimestampError> {
+        if let Some(time) = parse_own_text(text) {
+            return Ok(time);
+        }
         let wrong = || TimestampError {
             text: text.chars().take(64).collect(),
         };
@@ -171,6 +199,14 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn own_text_is_read_as_by_the_general_parser(
+            text in "(0000|1969|202[3-8]|9999)-[01][0-9]-[0-3][0-9][T ][0-2][0-9]:[0-6]0:[0-6][09][.,][0-9]{5}[0-9:/]Z",
+        ) {
+            let general = text.parse::<jiff::Timestamp>().ok().map(|it| Timestamp(it.as_microsecond()));
+            prop_assert_eq!(text.parse().ok(), general);
+        }
+
         #[test]
         fn text_agrees_with_jiff(micros in Timestamp::MIN.0..=Timestamp::MAX.0) {
             let ours = Timestamp::from_unix_micros(micros);

@@ -1,7 +1,5 @@
 //! The events that an erasure adds to the audit log.
 
-use std::borrow::Cow;
-
 use serde_json::Value;
 use tidings_encoding::{EventError, EventView, Limits, NewEvent};
 use tidings_timeline::{CommandGroup, ErasureId, Stamper};
@@ -40,7 +38,7 @@ pub(crate) fn publish(
         node: None,
         source: None,
         report_key: None,
-        payload: Cow::Owned(payload),
+        payload: payload.into(),
     };
     // Lower limits for publishers must not prevent an erasure.
     group.publish(&[event], stamper, &Limits::default())

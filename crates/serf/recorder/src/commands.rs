@@ -85,6 +85,6 @@ fn pool_event<'a>(
         node: None,
         source: Some(Cow::Borrowed(SOURCE)),
         report_key: None,
-        payload: Cow::Owned(payload),
+        payload: payload.into(),
     }
 }

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use anyhow::Result;
-use tidings_encoding::{DEFAULT_NAMESPACE, NewEvent};
+use tidings_encoding::{DEFAULT_NAMESPACE, NewEvent, Payload};
 use tidings_gluster::GlusterEvent;
 use tidings_kubernetes_follower::Effect;
 
@@ -28,7 +28,7 @@ pub fn receive(
         node: Some(server.into()),
         source: Some("gluster".into()),
         report_key: event.report_key().map(Cow::from),
-        payload: Cow::Owned(event.payload(server_id)),
+        payload: Payload::from(event.payload(server_id)),
     };
     timeline.store(&event, Effect::Publish)
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use anyhow::Result;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
-use tidings_encoding::NewEvent;
+use tidings_encoding::{NewEvent, Payload};
 use tidings_kubernetes_follower::Converter;
 
 use crate::timeline::Timeline;
@@ -49,7 +49,7 @@ impl Follower {
                 node: None,
                 source: Some("kubernetes".into()),
                 report_key: None,
-                payload: Cow::Owned(RawValue::from_string(it.payload)?),
+                payload: Payload::from(RawValue::from_string(it.payload)?),
             };
             timeline.store(&event, it.effect)?;
             self.topics.insert(it.topic);

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use anyhow::{Context, Result};
 use serde_json::Value;
 use serde_json::value::RawValue;
-use tidings_encoding::NewEvent;
+use tidings_encoding::{NewEvent, Payload};
 use tidings_kubernetes_follower::Effect;
 use tidings_nomad_follower::Nomad;
 use tidings_redaction::{Policy, Redactor};
@@ -52,7 +52,7 @@ pub fn receive(event: &Value, is_listed: bool, timeline: &mut Timeline) -> Resul
         node: None,
         source: Some(Nomad::ID.into()),
         report_key: None,
-        payload: Cow::Owned(RawValue::from_string(payload)?),
+        payload: Payload::from(RawValue::from_string(payload)?),
     };
     timeline.store(
         &event,

@@ -96,7 +96,7 @@ fn remark(leader: &mut Leader<'_>, at: i64, kind: RemarkKind, until: Option<i64>
     });
     let event = json!({ "Topic": TOPIC, "Type": UPDATED, "Namespace": "shop", "Key": "1", "Source": SOURCE }).to_string();
     let mut event = NewEvent::parse(event.as_bytes()).unwrap();
-    *event.payload.to_mut() = to_raw_value(&incident).unwrap();
+    event.payload = to_raw_value(&incident).unwrap().into();
     leader
         .change_at(minute(at), |it| it.store(&event, Effect::Put))
         .unwrap();

@@ -123,7 +123,7 @@ impl Backlog {
             node: None,
             source: None,
             report_key: None,
-            payload: Cow::Owned(payload),
+            payload: payload.into(),
         };
         self.add(event, at)
     }

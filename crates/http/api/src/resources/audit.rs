@@ -126,7 +126,7 @@ async fn publish(app: &App, entry: &AuditEntry) -> ApiResult<()> {
         node: None,
         source: None,
         report_key: None,
-        payload: std::borrow::Cow::Owned(payload),
+        payload: payload.into(),
     };
     let mut group = CommandGroup::new();
     group.publish(&[event], &mut app.stamper(), &app.config.limits)?;

@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::{Attributes, DEFAULT_TOPIC, Envelope, IDENTITY, OWN_SOURCE, check_attribute};
 use crate::new_event::Text;
 use crate::request_parser::{CountedSeed, LimitedParser};
-use crate::{DEFAULT_NAMESPACE, EventError, Limits, NewEvent};
+use crate::{DEFAULT_NAMESPACE, EventError, Limits, NewEvent, Payload};
 
 /// The default limit of `Id` and `Source`. Longer IDs are hashed, longer sources are cut; the envelope has the whole text.
 const ID_BYTES_MAX: usize = 128;
@@ -186,9 +186,9 @@ fn event_from_attributes(mut attributes: Attributes<'_>) -> Result<NewEvent<'_>,
         attributes.extend(identity.map(|(name, value)| (name.into(), value)));
     }
     let payload = match data {
-        None if attributes.is_empty() => Cow::Borrowed(RawValue::NULL),
-        Some((_, json)) if is_payload && attributes.is_empty() => Cow::Borrowed(json),
-        data => Cow::Owned(envelope(&attributes, data)?),
+        None if attributes.is_empty() => Payload::NULL,
+        Some((_, json)) if is_payload && attributes.is_empty() => json.into(),
+        data => envelope(&attributes, data)?.into(),
     };
     Ok(NewEvent {
         topic: topic.map_or(DEFAULT_TOPIC.into(), Cow::Owned),

@@ -4,7 +4,7 @@ use serde_json::value::RawValue;
 
 use super::{Attributes, Envelope, IDENTITY, OWN_SOURCE, check_attribute};
 use crate::frame_view::EventView;
-use crate::json_text::push_json_string;
+use crate::json::text::push_json_string;
 
 /// A CloudEvent of another system, as its event preserves it.
 struct ReceivedCloudEvent<'a> {

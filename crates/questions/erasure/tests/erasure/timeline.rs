@@ -74,7 +74,7 @@ pub fn event<'a>(topic: &'a str, key: &'a str, payload: &str) -> NewEvent<'a> {
         node: None,
         source: None,
         report_key: None,
-        payload: std::borrow::Cow::Owned(payload),
+        payload: payload.into(),
     }
 }
 

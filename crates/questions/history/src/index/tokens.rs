@@ -6,14 +6,11 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
-use tidings_encoding::bits_of;
+use tidings_encoding::{BLOCK_BYTES, bits_where};
 use tidings_filter::{Needle, fold_case};
 
 /// A number with this many digits is not indexed. Times and counters would make up most of the dictionary.
 const LONG_NUMBER_DIGITS: usize = 6;
-
-/// Texts are split in blocks of this size, with one bit for each byte.
-const BLOCK_BYTES: usize = 64;
 
 /// A part of a needle that lies within one token.
 #[derive(Debug, PartialEq, Eq)]
@@ -36,7 +33,7 @@ pub(super) fn for_each_token(text: &str, mut each: impl FnMut(Range<usize>)) {
     let mut open = None;
     for (number, block) in blocks.iter().chain([&last]).enumerate() {
         let place_of = |bits: u64| number * BLOCK_BYTES + bits.trailing_zeros() as usize;
-        let bits = token_bits(block);
+        let bits = bits_where(block, is_of_token);
         let mut borders = bits ^ (bits << 1 | u64::from(open.is_some()));
         while borders != 0 {
             let start = open.take().unwrap_or_else(|| {
@@ -52,19 +49,6 @@ pub(super) fn for_each_token(text: &str, mut each: impl FnMut(Range<usize>)) {
             borders &= borders - 1;
         }
     }
-}
-
-/// One bit for each byte of a token. Written so that the compiler uses vector instructions.
-#[inline(always)]
-fn token_bits(block: &[u8; BLOCK_BYTES]) -> u64 {
-    let mut flags = [0; BLOCK_BYTES];
-    // In tests, which are not optimised, an iterator would take several times as long.
-    let mut at = 0;
-    while at < BLOCK_BYTES {
-        flags[at] = is_of_token(block[at]) as u8;
-        at += 1;
-    }
-    bits_of(&flags)
 }
 
 /// A token as the dictionary has it, except that ASCII letters can still be in upper case. `None` if it is left out.

@@ -9,7 +9,9 @@ use tidings_api_types::incidents::{
     Incident, OPENED, REMOVED, RESOLVED, SOURCE, TEAM_TOPIC, TOPIC, UPDATED, UpdateKind,
 };
 use tidings_cause_rules::seconds_between;
-use tidings_encoding::{EventError, FrameView, Index, Limits, NamespaceSet, NewEvent, Timestamp};
+use tidings_encoding::{
+    EventError, FrameView, Index, Limits, NamespaceSet, NewEvent, Payload, Timestamp,
+};
 use tidings_timeline::{CommandGroup, Entry, EntryChange, RecordChange, Stamper, StateView};
 
 use crate::failure::DAY;
@@ -294,6 +296,6 @@ fn event_of<'a>(incident: &'a Incident, r#type: &'a str, namespace: &'a str) -> 
         node: None,
         source: Some(SOURCE.into()),
         report_key: None,
-        payload: Cow::Owned(to_raw_value(incident).unwrap_or_default()),
+        payload: Payload::from(to_raw_value(incident).unwrap_or_default()),
     }
 }

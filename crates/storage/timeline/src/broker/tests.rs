@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidings_encoding::{Index, Limits, NewEvent, Timestamp};
+use tidings_encoding::{Index, Limits, NewEvent, Payload, Timestamp};
 
 use crate::{Batch, CommandGroup, FrameBatch, Settings, Stamper, StateMachine};
 
@@ -368,7 +368,7 @@ pub(super) mod subscriptions {
         for _ in 0..10 {
             fixture.publish(group(10, |at| {
                 let mut event = event("T", if at == 9 { "last" } else { "k" }, "default");
-                event.payload = std::borrow::Cow::Owned(payload.clone());
+                event.payload = Payload::from(payload.clone());
                 event
             }));
         }

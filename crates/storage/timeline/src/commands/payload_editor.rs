@@ -1,4 +1,3 @@
-use std::borrow::Cow;
 use std::fmt;
 use std::sync::Arc;
 
@@ -45,7 +44,7 @@ impl PayloadEditor {
             detail: error.to_string(),
         })?;
         Ok(Some(NewEvent {
-            payload: Cow::Owned(payload),
+            payload: payload.into(),
             ..event.clone()
         }))
     }

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use serde_json::value::RawValue;
-use tidings_encoding::{DEFAULT_NAMESPACE, EventView, NewEvent};
+use tidings_encoding::{DEFAULT_NAMESPACE, EventView, NewEvent, Payload};
 use tidings_gluster::GlusterEvent;
 
 /// Converts a GlusterFS event for publishing. `server` is the UUID of the GlusterFS server that received it.
@@ -23,7 +23,7 @@ pub fn gluster_event(event: &GlusterEvent, server: &str) -> NewEvent<'static> {
         node: None,
         source: None,
         report_key: event.report_key().map(Cow::Owned),
-        payload: Cow::Owned(event.payload(server)),
+        payload: Payload::from(event.payload(server)),
     }
 }
 

@@ -1,7 +1,5 @@
 //! `/v1/gluster/settings`: how all agents handle GlusterFS events.
 
-use std::borrow::Cow;
-
 use axum::extract::Request;
 use http::HeaderValue;
 use serde_json::json;
@@ -10,7 +8,7 @@ use tidings_access::{Level, Permission, Right};
 use tidings_api_types::ErrorCode;
 use tidings_api_types::query::FreshnessQuery;
 use tidings_backend::CommandResult;
-use tidings_encoding::{DEFAULT_NAMESPACE, NewEvent};
+use tidings_encoding::{DEFAULT_NAMESPACE, NewEvent, Payload};
 use tidings_gluster::{Settings, SettingsChange};
 use tidings_timeline::{CommandGroup, Outcome, RecordChange, StateView};
 use tracing::info;
@@ -129,7 +127,7 @@ async fn publish_change(
         node: None,
         source: None,
         report_key: None,
-        payload: Cow::Borrowed(&payload),
+        payload: Payload::from(&*payload),
     };
     let disabled = change.disable.iter();
     let disabled = disabled.map(|pattern| event("EventsDisabled", pattern.to_string()));

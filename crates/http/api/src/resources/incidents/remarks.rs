@@ -1,6 +1,5 @@
 //! Validates a remark, and adds it to the whole incident. The tracker copies it into a team's part.
 
-use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -11,7 +10,7 @@ use tidings_api_types::incidents::{
     Incident, NewRemark, Remark, RemarkKind, SOURCE, TEAM_TOPIC, TOPIC, UPDATED,
 };
 use tidings_backend::CommandResult;
-use tidings_encoding::{NewEvent, Timestamp};
+use tidings_encoding::{NewEvent, Payload, Timestamp};
 use tidings_text::notation::parse_duration;
 use tidings_timeline::{CommandGroup, EntryChange, Outcome, Rejection, StateView};
 
@@ -168,7 +167,7 @@ async fn write(app: &ServerApp, caller: &Caller, target: &Target) -> ApiResult<b
         node: None,
         source: Some(SOURCE.into()),
         report_key: None,
-        payload: Cow::Owned(to_raw_value(&target.whole).map_err(ApiError::internal)?),
+        payload: Payload::from(to_raw_value(&target.whole).map_err(ApiError::internal)?),
     };
     let change = EntryChange {
         cas: Some(target.entry.entry.modify_index),

@@ -4,7 +4,6 @@
 //! stored the event and acknowledged it to its own clients already. Then the event is published, and an event
 //! that describes the problem follows it.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use serde_json::json;
@@ -154,7 +153,7 @@ fn push_invalid_payload_event(
         node: None,
         source: None,
         report_key: None,
-        payload: Cow::Owned(payload),
+        payload: payload.into(),
     };
     Ok(group.publish(&[event], stamper, limits)?)
 }

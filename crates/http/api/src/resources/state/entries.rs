@@ -1,6 +1,5 @@
 //! `/v1/state/{topic}`: reads and changes entries of the state.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use axum::extract::{Path, Request};
@@ -120,7 +119,7 @@ async fn change(
         node: None,
         source: None,
         report_key: None,
-        payload: Cow::Borrowed(payload),
+        payload: payload.into(),
     };
     caller.check_write(&event)?;
     check_change(app, &event).await?;

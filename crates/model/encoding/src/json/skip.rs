@@ -1,7 +1,6 @@
 //! Finds the ends of JSON strings, objects and lists, many bytes at a time.
 
-/// Objects and lists are skipped in blocks of this size, with one bit for each byte.
-const BLOCK_BYTES: usize = 64;
+use super::blocks::{BLOCK_BYTES, bits_where, block_of};
 
 /// Up to this length, a string is read in words of eight bytes. A call of `memchr` is only faster for longer ones.
 const SHORT_STRING_BYTES: usize = 64;
@@ -162,45 +161,11 @@ pub(crate) fn opening_brackets(json: &[u8]) -> usize {
     json.chunks(2 * BLOCK_BYTES).map(count).sum()
 }
 
-/// The first block of `bytes`. If they are shorter, a copy in `padded` that ends with zeros.
-#[inline(always)]
-fn block_of<'a>(
-    bytes: &'a [u8],
-    padded: &'a mut Option<[u8; BLOCK_BYTES]>,
-) -> &'a [u8; BLOCK_BYTES] {
-    if let Some(block) = bytes.first_chunk() {
-        return block;
-    }
-    let block = padded.insert([0; BLOCK_BYTES]);
-    block[..bytes.len()].copy_from_slice(bytes);
-    block
-}
-
-/// One bit for each quote, and one for each mark or backslash. Written so that the compiler uses vector instructions.
+/// One bit for each quote, and one for each mark or backslash.
 #[inline(always)]
 fn classify(block: &[u8; BLOCK_BYTES], is_mark: impl Fn(u8) -> bool) -> (u64, u64) {
-    let (mut quotes, mut marks) = ([0; BLOCK_BYTES], [0; BLOCK_BYTES]);
-    // In tests, which are not optimised, an iterator would take several times as long.
-    let mut at = 0;
-    while at < BLOCK_BYTES {
-        let byte = block[at];
-        quotes[at] = (byte == b'"') as u8;
-        marks[at] = (is_mark(byte) | (byte == b'\\')) as u8;
-        at += 1;
-    }
-    (bits_of(&quotes), bits_of(&marks))
-}
-
-/// Packs bytes that are 0 or 1 into bits.
-#[inline(always)]
-pub fn bits_of(flags: &[u8; BLOCK_BYTES]) -> u64 {
-    /// Moves the lowest bits of eight bytes into the highest byte.
-    const GATHER: u64 = 0x0102_0408_1020_4080;
-    let mut bits = 0;
-    for (at, word) in flags.as_chunks::<8>().0.iter().enumerate() {
-        bits |= (u64::from_le_bytes(*word).wrapping_mul(GATHER) >> 56) << (8 * at);
-    }
-    bits
+    let marks = bits_where(block, |byte| is_mark(byte) | (byte == b'\\'));
+    (bits_where(block, |byte| byte == b'"'), marks)
 }
 
 /// Sets each bit if an odd number of bits up to it is set.

@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use crate::json_skip::{end_of_container, end_of_string, scan_string};
+use crate::json::skip::{end_of_container, end_of_string, scan_string};
 
 /// A position in JSON text.
 ///
@@ -38,15 +38,9 @@ impl<'a> JsonCursor<'a> {
             self.skip_byte(b'}');
             return None;
         }
-        let open = self.at;
-        let (end, has_escapes) = scan_string(self.json.as_bytes(), open + 1);
-        self.at = end;
+        let name = self.string();
         self.skip_byte(b':');
-        let name = self.json.get(open + 1..end - 1)?;
-        Some(match has_escapes {
-            true => unescape(name),
-            false => Cow::Borrowed(name),
-        })
+        name
     }
 
     /// Moves to a list's next item. At the end, leaves the list and returns false.
@@ -73,6 +67,19 @@ impl<'a> JsonCursor<'a> {
             }
         };
         self.json.get(start..self.at).unwrap_or_default()
+    }
+
+    /// Skips the next value if it is a string, and returns its decoded text.
+    #[inline]
+    pub fn string(&mut self) -> Option<Cow<'a, str>> {
+        let open = (self.peek()? == b'"').then_some(self.at)?;
+        let (end, has_escapes) = scan_string(self.json.as_bytes(), open + 1);
+        self.at = end;
+        let text = self.json.get(open + 1..end - 1)?;
+        Some(match has_escapes {
+            true => unescape(text),
+            false => Cow::Borrowed(text),
+        })
     }
 
     /// The text from the position on.

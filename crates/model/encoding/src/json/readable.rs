@@ -12,15 +12,12 @@
 
 use std::ops::Range;
 
+use super::blocks::{BLOCK_BYTES, bits_where, block_of};
 use crate::EventError;
 use crate::error::beginning;
 
 /// Maximum length of a number in a payload, in characters.
 pub const NUMBER_BYTES_MAX: usize = 1_000;
-
-/// A number without a three-digit exponent that is shorter than two blocks is far below the largest float.
-/// Any longer one fills at least one block.
-const BLOCK_BYTES: usize = 100;
 
 /// Checks that common parsers can read `json`, which must be valid JSON.
 ///
@@ -64,44 +61,26 @@ pub fn make_readable(json: &[u8]) -> Option<Vec<u8>> {
 
 /// Whether a closer look is necessary. Fast, because every frame is checked.
 fn may_be_unreadable(json: &[u8]) -> bool {
-    let has_long_number = json
-        .chunks_exact(BLOCK_BYTES)
-        .any(|block| block.iter().all(|&byte| is_of_number(byte)));
-    let may_have_surrogate =
-        || memchr::memchr_iter(b'\\', json).any(|at| surrogate(&json[at..]).is_some());
-    has_long_number || may_have_surrogate() || may_have_long_exponent(json)
-}
-
-/// Whether a number may have an exponent of three digits. Most texts have many `e`, so this rules out whole blocks
-/// before it looks at one.
-fn may_have_long_exponent(json: &[u8]) -> bool {
-    /// Bytes at which an exponent can begin, and those around them that the check looks at.
-    const BLOCK: usize = 32;
-    const AROUND: usize = 4;
-    // In hexadecimal text, the processor predicts the test for `e` much better than that for a digit.
-    let is_before_e = |at: &usize| json.get(at + 1).is_some_and(|byte| byte | 0x20 == b'e');
-    let is_in = |range: Range<usize>| {
-        range
-            .filter(is_before_e)
-            .any(|at| is_long_exponent(&json[at..]))
-    };
-    let Some(last) = json.len().checked_sub(BLOCK + AROUND) else {
-        return is_in(0..json.len());
-    };
-    // The last block overlaps the one before.
-    let mut starts = (0..last).step_by(BLOCK).chain([last]);
-    starts.any(|start| {
-        let Some(block) = json[start..].first_chunk::<{ BLOCK + AROUND }>() else {
-            return true;
-        };
-        let is_digit = |at: usize| block[at].wrapping_sub(b'0') < 10;
-        // The compiler turns this into few instructions only without an early exit. The third byte is a digit or a sign.
-        let has_candidate = (0..BLOCK).fold(false, |found, at| {
-            let is_e = block[at + 1] | 0x20 == b'e';
-            found | (is_digit(at) & is_e & is_digit(at + 3) & is_digit(at + 4))
-        });
-        has_candidate && is_in(start..start + BLOCK)
-    })
+    // The blocks overlap, so that one of them has the first five bytes of each exponent.
+    const STEP: usize = BLOCK_BYTES - 4;
+    let has_odd_number = (0..json.len()).step_by(STEP).any(|start| {
+        let mut padded = None;
+        let block = block_of(&json[start..], &mut padded);
+        let digits = bits_where(block, |byte| byte.wrapping_sub(b'0') < 10);
+        let letters = bits_where(block, |byte| byte | 0x20 == b'e');
+        // The third byte is a digit or a sign.
+        let mut exponents = digits & letters >> 1 & digits >> 3 & digits >> 4;
+        while exponents != 0 {
+            if is_long_exponent(&json[start + exponents.trailing_zeros() as usize..]) {
+                return true;
+            }
+            exponents &= exponents - 1;
+        }
+        // Without such an exponent, a number beyond the largest float has 200 digits before its point, and a number that
+        // is too long has more on one side of it. Those fill a block.
+        digits == u64::MAX
+    });
+    has_odd_number || memchr::memchr_iter(b'\\', json).any(|at| surrogate(&json[at..]).is_some())
 }
 
 /// Whether a digit and an exponent of three or more digits begin here, and end a value. In UUIDs and hexadecimal

@@ -1,7 +1,7 @@
 //! Writes text into a frame's line: as an escaped string, or as minified JSON.
 
 use crate::EventError;
-use crate::json_skip::{end_of_string, has_space_between_tokens, opening_brackets};
+use crate::json::skip::{end_of_string, has_space_between_tokens, opening_brackets};
 
 /// Appends `text` as a JSON string with its quotes.
 ///
