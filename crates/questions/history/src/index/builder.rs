@@ -8,16 +8,16 @@ use tidings_encoding::{EventView, FrameError, FrameView, Index};
 use tidings_filter::searched_texts;
 use tidings_rules::{AppliedRules, Rules};
 
-use super::code_grams;
 use super::column::Column;
-use super::dictionary::BlockCounter;
-use super::ids::IdWriter;
 use super::keys;
 use super::part::{BySection, Layout, PartHeader, SHARDS, Section, VALUE_SECTIONS};
 use super::postings::split_table;
 use super::shapes::{Shape, Shapes, Topic};
-use super::token_collector::TokenCollector;
 use super::values::ValuesWriter;
+use super::words::code_grams;
+use super::words::dictionary::BlockCounter;
+use super::words::ids::IdWriter;
+use super::words::token_collector::TokenCollector;
 use crate::background::yield_core;
 
 /// A part ends after the frame that reaches one of these. They bound the memory of building it, and of a question.

@@ -29,12 +29,9 @@
 mod build;
 mod builder;
 mod cache;
-mod code_grams;
 mod column;
-mod dictionary;
 mod draft;
 mod file;
-mod ids;
 mod indexer;
 mod indexes;
 mod keys;
@@ -49,10 +46,9 @@ mod select;
 mod shapes;
 #[cfg(test)]
 mod tests;
-mod token_collector;
-mod tokens;
 mod values;
 mod verify;
+mod words;
 
 pub(crate) use column::{Chunk, Column, FrameColumn};
 pub use indexer::Indexer;

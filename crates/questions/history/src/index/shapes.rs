@@ -7,7 +7,7 @@ use tidings_encoding::Severity;
 use tidings_filter::GroupField;
 use tidings_rules::Rules;
 
-use super::dictionary::BLOCK_EVENTS;
+use super::words::dictionary::BLOCK_EVENTS;
 
 /// A combination of the fields that have few values.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -5,15 +5,15 @@ use memchr::memmem::Finder;
 use tidings_filter::Needle;
 
 use super::Selector;
-use crate::index::code_grams::Gram;
 use crate::index::column::{Chunk, Column};
-use crate::index::dictionary::{BlockCounter, find_tokens, may_have};
-use crate::index::ids::IdPattern;
 use crate::index::part::{Layout, Section, Unusable};
 use crate::index::plan::{Match, shape_match};
 use crate::index::postings::read_list;
 use crate::index::shapes::Shapes;
-use crate::index::tokens::{Piece, is_code, pieces};
+use crate::index::words::code_grams::Gram;
+use crate::index::words::dictionary::{BlockCounter, find_tokens, may_have};
+use crate::index::words::ids::IdPattern;
+use crate::index::words::tokens::{Piece, is_code, pieces};
 
 /// A piece that more tokens of a topic have counts as present in all its blocks.
 const TOKENS_MAX: usize = 512;

@@ -12,12 +12,12 @@ use std::ops::Range;
 
 use memchr::memmem::Finder;
 
-use super::part::Layout;
-use super::postings::{PostingsWriter, STRIDE, push_table, split_table};
 use super::tokens::Piece;
+use crate::index::part::Layout;
+use crate::index::postings::{PostingsWriter, STRIDE, push_table, split_table};
 
 /// Events of a topic that share their postings. Larger blocks make the index smaller, and questions read more.
-pub(super) const BLOCK_EVENTS: u32 = 32;
+pub(in crate::index) const BLOCK_EVENTS: u32 = 32;
 /// With [`Layout::Compact`], a block also ends at each multiple of this number among the events of the part. Otherwise each
 /// event of a rare topic's block would be in another compressed block of lines.
 const SPAN_EVENTS: u32 = 128;
@@ -26,15 +26,15 @@ const TRIGRAM_BITS: usize = 1 << 16;
 
 /// Assigns the events of one topic to blocks.
 #[derive(Clone, Copy, Default)]
-pub(super) struct BlockCounter {
+pub(in crate::index) struct BlockCounter {
     /// Each block has [`BLOCK_EVENTS`] places. Those of a block that ends early stay unused.
-    pub(super) places: u32,
+    pub(in crate::index) places: u32,
     span: u32,
 }
 
 /// Joins the dictionaries of a part, for words or for codes.
 #[derive(Default)]
-pub(super) struct DictionaryWriter {
+pub(in crate::index) struct DictionaryWriter {
     text: Vec<u8>,
     offsets: Vec<u32>,
     postings: PostingsWriter,
@@ -42,7 +42,7 @@ pub(super) struct DictionaryWriter {
 
 impl BlockCounter {
     /// Begins with this block.
-    pub(super) fn at(block: u32) -> BlockCounter {
+    pub(in crate::index) fn at(block: u32) -> BlockCounter {
         BlockCounter {
             places: block * BLOCK_EVENTS,
             span: 0,
@@ -51,7 +51,7 @@ impl BlockCounter {
 
     /// The block of the topic's next event, which has this number in its part.
     #[inline]
-    pub(super) fn next_block(&mut self, event: u32, layout: Layout) -> u32 {
+    pub(in crate::index) fn next_block(&mut self, event: u32, layout: Layout) -> u32 {
         if layout == Layout::Compact && self.span != event / SPAN_EVENTS {
             self.span = event / SPAN_EVENTS;
             self.places = self.places.next_multiple_of(BLOCK_EVENTS);
@@ -63,7 +63,11 @@ impl BlockCounter {
 
 impl DictionaryWriter {
     /// Adds a token in lower case, with the runs of its blocks.
-    pub(super) fn push(&mut self, token: &[u8], blocks: impl Iterator<Item = Range<u32>>) {
+    pub(in crate::index) fn push(
+        &mut self,
+        token: &[u8],
+        blocks: impl Iterator<Item = Range<u32>>,
+    ) {
         if self.postings.lists().is_multiple_of(STRIDE) {
             self.offsets.push(self.text.len() as u32);
         }
@@ -73,7 +77,7 @@ impl DictionaryWriter {
     }
 
     /// A set of the sequences of three bytes in the tokens. It rules out most absent words without the dictionary.
-    pub(super) fn trigrams(&self) -> Vec<u8> {
+    pub(in crate::index) fn trigrams(&self) -> Vec<u8> {
         let mut bits = vec![0; TRIGRAM_BITS / 8];
         for bit in trigram_bits(&self.text) {
             bits[bit / 8] |= 1 << (bit % 8);
@@ -82,19 +86,19 @@ impl DictionaryWriter {
     }
 
     /// The tokens, each with a newline.
-    pub(super) fn text(&self) -> &[u8] {
+    pub(in crate::index) fn text(&self) -> &[u8] {
         &self.text
     }
 
     /// The sections with the text and with the postings.
-    pub(super) fn finish(mut self) -> (Vec<u8>, Vec<u8>) {
+    pub(in crate::index) fn finish(mut self) -> (Vec<u8>, Vec<u8>) {
         push_table(&mut self.text, &self.offsets);
         (self.text, self.postings.finish())
     }
 }
 
 /// Whether a dictionary with these [trigrams](DictionaryWriter::trigrams) may have the piece.
-pub(super) fn may_have(trigrams: &[u8], piece: &Piece<'_>) -> bool {
+pub(in crate::index) fn may_have(trigrams: &[u8], piece: &Piece<'_>) -> bool {
     trigram_bits(piece.text).all(|bit| trigrams[bit / 8] & 1 << (bit % 8) != 0)
 }
 
@@ -107,7 +111,7 @@ fn trigram_bits(text: &[u8]) -> impl Iterator<Item = usize> {
 }
 
 /// The numbers of the tokens in a range of the dictionary's text that have the piece. `finder` searches for its text.
-pub(super) fn find_tokens<'a>(
+pub(in crate::index) fn find_tokens<'a>(
     dictionary: &'a [u8],
     range: &Range<u32>,
     piece: &'a Piece<'a>,

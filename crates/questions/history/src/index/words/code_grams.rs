@@ -5,7 +5,7 @@
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::part::SHARDS;
+use crate::index::part::SHARDS;
 
 /// The length of a shortened ID of Nomad.
 const GRAM_BYTES: usize = 8;
@@ -17,21 +17,21 @@ const GRAMS_MAX: usize = 1 << 20;
 
 /// The hash of a sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Gram(u64);
+pub(in crate::index) struct Gram(u64);
 
 impl Gram {
     /// The sequences of a piece, or of the text of a dictionary.
-    pub(super) fn all_of(text: &[u8]) -> impl Iterator<Item = Gram> {
+    pub(in crate::index) fn all_of(text: &[u8]) -> impl Iterator<Item = Gram> {
         let runs = text.split(|byte| matches!(byte, b'-' | b'\n'));
         (runs.flat_map(|run| run.windows(GRAM_BYTES))).map(|gram| Gram(xxh3_64(gram)))
     }
 
-    pub(super) fn shard(self) -> u8 {
+    pub(in crate::index) fn shard(self) -> u8 {
         (self.0 >> (u64::BITS - SHARDS.ilog2())) as u8
     }
 
     /// Whether the dictionary may have it, judging by the filter of its shard.
-    pub(super) fn may_be_in(self, filter: &[u8]) -> bool {
+    pub(in crate::index) fn may_be_in(self, filter: &[u8]) -> bool {
         !filter.is_empty()
             && (self.bits(filter.len())).all(|bit| filter[bit / 8] & 1 << (bit % 8) != 0)
     }
@@ -43,7 +43,7 @@ impl Gram {
 }
 
 /// The filter of each shard for the text of a dictionary. Empty if it has too many sequences.
-pub(super) fn encode(text: &[u8]) -> Vec<Vec<u8>> {
+pub(in crate::index) fn encode(text: &[u8]) -> Vec<Vec<u8>> {
     let mut grams: Vec<Gram> = Gram::all_of(text).take(GRAMS_MAX + 1).collect();
     if grams.len() > GRAMS_MAX {
         return Vec::new();

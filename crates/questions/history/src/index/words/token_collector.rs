@@ -15,7 +15,7 @@ const SHORT_TOKEN_BYTES: usize = size_of::<u128>();
 const RECENT_TOKENS: usize = 1 << 11;
 
 /// The tokens of all topics of a part.
-pub(super) struct TokenCollector {
+pub(in crate::index) struct TokenCollector {
     /// Short tokens that are recorded for a block, by their hash. Nine of ten tokens of an event are found here, because
     /// an earlier event of its block has had them.
     recent: Vec<RecentToken>,
@@ -63,7 +63,7 @@ struct Run {
 }
 
 impl TokenCollector {
-    pub(super) fn new() -> TokenCollector {
+    pub(in crate::index) fn new() -> TokenCollector {
         TokenCollector {
             recent: vec![RecentToken::default(); RECENT_TOKENS],
             topics: Vec::new(),
@@ -71,12 +71,12 @@ impl TokenCollector {
         }
     }
 
-    pub(super) fn memory_bytes(&self) -> usize {
+    pub(in crate::index) fn memory_bytes(&self) -> usize {
         self.memory_bytes
     }
 
     /// Records that a block has the tokens of a text. The blocks of a topic must not descend.
-    pub(super) fn add(&mut self, text: &str, topic: u32, block: u32) {
+    pub(in crate::index) fn add(&mut self, text: &str, topic: u32, block: u32) {
         if self.topics.len() <= topic as usize {
             (self.topics).resize_with(topic as usize + 1, TopicTokens::default);
         }
@@ -97,7 +97,7 @@ impl TokenCollector {
     }
 
     /// Appends the tokens of a topic to the dictionaries of words and codes. Returns their ranges in the texts of both.
-    pub(super) fn write(
+    pub(in crate::index) fn write(
         &self,
         topic: usize,
         dictionaries: &mut [DictionaryWriter; 2],

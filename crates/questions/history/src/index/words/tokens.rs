@@ -14,17 +14,17 @@ const LONG_NUMBER_DIGITS: usize = 6;
 
 /// A part of a needle that lies within one token.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Piece<'a> {
-    pub(super) text: &'a [u8],
+pub(in crate::index) struct Piece<'a> {
+    pub(in crate::index) text: &'a [u8],
     /// Whether no letter or digit precedes it in the token.
-    pub(super) begins_word: bool,
+    pub(in crate::index) begins_word: bool,
     /// Whether no letter or digit follows it in the token.
-    pub(super) ends_word: bool,
+    pub(in crate::index) ends_word: bool,
 }
 
 /// Calls `each` with the place of each token of a text.
 #[inline(always)]
-pub(super) fn for_each_token(text: &str, mut each: impl FnMut(Range<usize>)) {
+pub(in crate::index) fn for_each_token(text: &str, mut each: impl FnMut(Range<usize>)) {
     let (blocks, rest) = text.as_bytes().as_chunks();
     // Its zeros end the last token.
     let mut last = [0; BLOCK_BYTES];
@@ -52,7 +52,7 @@ pub(super) fn for_each_token(text: &str, mut each: impl FnMut(Range<usize>)) {
 }
 
 /// A token as the dictionary has it, except that ASCII letters can still be in upper case. `None` if it is left out.
-pub(super) fn indexed_form(token: &str) -> Option<Cow<'_, str>> {
+pub(in crate::index) fn indexed_form(token: &str) -> Option<Cow<'_, str>> {
     match token.is_ascii() {
         true => (!is_long_number(token.as_bytes())).then_some(token.into()),
         false => Some(fold_case(token).collect()),
@@ -60,7 +60,7 @@ pub(super) fn indexed_form(token: &str) -> Option<Cow<'_, str>> {
 }
 
 /// The pieces of a needle that are in the dictionary if an event has the needle.
-pub(super) fn pieces(needle: &Needle) -> Vec<Piece<'_>> {
+pub(in crate::index) fn pieces(needle: &Needle) -> Vec<Piece<'_>> {
     let text = needle.text.as_bytes();
     let mut pieces = Vec::new();
     let mut start = 0;
@@ -88,7 +88,7 @@ pub(super) fn pieces(needle: &Needle) -> Vec<Piece<'_>> {
 
 /// Whether a token belongs to the dictionary of codes: hexadecimal IDs, addresses and short numbers. A
 /// search for an ordinary word skips them.
-pub(super) fn is_code(token: &[u8]) -> bool {
+pub(in crate::index) fn is_code(token: &[u8]) -> bool {
     let is_of_code = |byte: &u8| byte.is_ascii_hexdigit() | matches!(byte, b'-' | b'.');
     token.iter().all(is_of_code)
 }

@@ -12,21 +12,21 @@ const NO_ULID: u8 = 0xff;
 const ALPHABET: &[u8] = b"0123456789abcdefghjkmnpqrstvwxyz";
 
 #[derive(Default)]
-pub(super) struct IdWriter {
+pub(in crate::index) struct IdWriter {
     bytes: Vec<u8>,
     previous: u128,
     has_ulid: bool,
 }
 
 /// A needle as bits of a ULID.
-pub(super) struct IdPattern {
+pub(in crate::index) struct IdPattern {
     bits: u128,
     chars: usize,
 }
 
 impl IdWriter {
     /// Adds the ID of the next event. Returns false if it is no ULID.
-    pub(super) fn push(&mut self, id: &str) -> bool {
+    pub(in crate::index) fn push(&mut self, id: &str) -> bool {
         // The first character has only three bits.
         let ulid = Ulid::from_string(id)
             .ok()
@@ -42,7 +42,7 @@ impl IdWriter {
         true
     }
 
-    pub(super) fn section(&self) -> Vec<u8> {
+    pub(in crate::index) fn section(&self) -> Vec<u8> {
         if self.has_ulid {
             self.bytes.clone()
         } else {
@@ -53,7 +53,7 @@ impl IdWriter {
 
 impl IdPattern {
     /// `None` if no ULID can have the needle.
-    pub(super) fn of(needle: &Needle) -> Option<IdPattern> {
+    pub(in crate::index) fn of(needle: &Needle) -> Option<IdPattern> {
         let chars = needle.text.len();
         if chars > ULID_LEN || (needle.begins_word && needle.ends_word && chars < ULID_LEN) {
             return None;
@@ -65,7 +65,7 @@ impl IdPattern {
     }
 
     /// Calls `each` for the events whose ID has the pattern.
-    pub(super) fn find(&self, mut section: &[u8], mut each: impl FnMut(usize)) {
+    pub(in crate::index) fn find(&self, mut section: &[u8], mut each: impl FnMut(usize)) {
         let mask = u128::MAX >> 128_usize.saturating_sub(5 * self.chars).min(127);
         let places = ULID_LEN + 1 - self.chars.max(1);
         let (mut id, mut event) = ([0; 16], 0);
