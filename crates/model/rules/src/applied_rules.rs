@@ -1,6 +1,7 @@
 //! The rules of one event, and their results for it.
 
 use std::borrow::Cow;
+use std::cell::OnceCell;
 
 use tidings_encoding::{Description, RolloutStep, Severity};
 
@@ -23,6 +24,10 @@ pub struct AppliedRules<'a> {
     chain: RuleChain<'a>,
     event: Facts<'a>,
     fields: FieldCache<'a>,
+    /// Results that are often needed twice.
+    node: OnceCell<Cow<'a, str>>,
+    subject: OnceCell<Cow<'a, str>>,
+    status: OnceCell<Option<ObjectStatus<'a>>>,
 }
 
 impl<'a> AppliedRules<'a> {
@@ -36,6 +41,9 @@ impl<'a> AppliedRules<'a> {
             chain,
             event,
             fields: FieldCache::default(),
+            node: OnceCell::new(),
+            subject: OnceCell::new(),
+            status: OnceCell::new(),
         }
     }
 
@@ -52,23 +60,26 @@ impl<'a> AppliedRules<'a> {
 
     /// See [`Rules::node`](crate::Rules::node).
     pub fn node(&self) -> Cow<'a, str> {
-        self.first(Rule::node).unwrap_or_else(|| {
+        let sender = || {
             let mut copied = self.built_in.copied.iter();
             match copied.any(|(source, _)| *source == self.event.source) {
                 true => Cow::Borrowed(""),
                 false => self.event.node.clone(),
             }
-        })
+        };
+        let node = || self.first(Rule::node).unwrap_or_else(sender);
+        self.node.get_or_init(node).clone()
     }
 
     /// See [`Rules::subject`](crate::Rules::subject).
     pub fn subject(&self) -> Cow<'a, str> {
-        (self.first(Rule::subject)).unwrap_or_else(|| self.event.key())
+        let subject = || (self.first(Rule::subject)).unwrap_or_else(|| self.event.key());
+        self.subject.get_or_init(subject).clone()
     }
 
     /// See [`Rules::status`](crate::Rules::status).
     pub fn status(&self) -> Option<ObjectStatus<'a>> {
-        self.first(Rule::status)
+        self.status.get_or_init(|| self.first(Rule::status)).clone()
     }
 
     /// See [`Rules::relations`](crate::Rules::relations).

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::cell::RefCell;
 
-use tidings_encoding::{JsonCursor, string_of};
+use tidings_encoding::JsonCursor;
 
 /// Fields for which a [`FieldCache`] reserves memory: enough for most objects of a scheduler.
 const USUAL_FIELDS: usize = 24;
@@ -60,7 +60,7 @@ impl<'a> JsonValue<'a> {
 
     /// The text of a string. `None` for other values.
     pub(crate) fn as_str(self) -> Option<Cow<'a, str>> {
-        (self.first_byte() == b'"').then(|| string_of(self.json()))?
+        JsonCursor::new(self.0).string()
     }
 
     /// Whether it is neither `null`, `false`, 0 nor empty.
@@ -79,7 +79,7 @@ impl<'a> JsonValue<'a> {
         if !self.is_object() {
             return None;
         }
-        let found = self.members().find(|(given, _)| given == name);
+        let found = self.members().find(|(given, _)| is_same(given, name));
         found.map(|(_, value)| value)
     }
 
@@ -114,6 +114,16 @@ impl<'a> Iterator for Members<'a> {
     }
 }
 
+/// Most names of the same length differ in their first or last letter, which saves a call of `memcmp`.
+#[inline]
+fn is_same(one: &str, other: &str) -> bool {
+    let (one, other) = (one.as_bytes(), other.as_bytes());
+    one.len() == other.len()
+        && one.first() == other.first()
+        && one.last() == other.last()
+        && one == other
+}
+
 impl<'a> FieldCache<'a> {
     /// Like [`JsonValue::field`], for a value that is an object.
     pub(crate) fn field(&self, object: JsonValue<'a>, name: &str) -> Option<JsonValue<'a>> {
@@ -123,11 +133,11 @@ impl<'a> FieldCache<'a> {
             *read = Vec::with_capacity(USUAL_FIELDS);
             (object, object.members())
         });
-        if let Some((_, value)) = read.iter().find(|(given, _)| given == name) {
+        if let Some((_, value)) = read.iter().find(|(given, _)| is_same(given, name)) {
             return Some(*value);
         }
         unread.find_map(|(given, value)| {
-            let is_wanted = given == name;
+            let is_wanted = is_same(&given, name);
             read.push((given, value));
             is_wanted.then_some(value)
         })

@@ -252,6 +252,10 @@ impl Rule {
         self.deleted_titles.is_some()
     }
 
+    pub(crate) fn has_output(&self) -> bool {
+        !self.output.is_empty()
+    }
+
     pub(crate) fn has_object(&self) -> bool {
         self.object.is_some()
     }

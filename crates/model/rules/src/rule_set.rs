@@ -180,6 +180,21 @@ impl Rules {
             .any(|rule| !rule.output(&event).is_empty())
     }
 
+    /// The topics of all events that can have such lines. `None` if any topic can.
+    pub fn topics_with_output(&self) -> Option<Vec<&str>> {
+        let built_in = self.built_in();
+        let of_prefixes = built_in.prefixes.iter().map(|(_, rule)| rule);
+        let mut wide = (built_in.sources.values().chain(of_prefixes)).chain(&built_in.of_all);
+        let of_built_in = built_in.topics.iter().filter_map(|(topic, rules)| {
+            let mut rules = rules.of_topic.iter().chain(rules.of_types.values());
+            rules.any(|it| it.has_output()).then_some(&**topic)
+        });
+        let of_registered = self.registered.iter().filter_map(|(topic, rules)| {
+            rules.values().any(|it| it.has_output()).then_some(&**topic)
+        });
+        (!wide.any(|it| it.has_output())).then(|| of_built_in.chain(of_registered).collect())
+    }
+
     /// Whether the payload is a whole object, so that it can be compared with the previous event of its key.
     pub fn has_whole_object(&self, event: &EventView<'_>) -> bool {
         self.rules_for(&self.facts_of(event)).any(Rule::has_object)

@@ -230,6 +230,7 @@ fn registered_rule_gives_state_relations_output_and_links() {
         json!(rules.describe(&event).output),
         json!([{ "Name": "log", "Text": "a\nb" }])
     );
+    assert!(rules.topics_with_output().unwrap().contains(&"Backup"));
     assert_eq!(
         json!(rules.links(&event)),
         json!([["Run of orders", "https://ci.example/1?a=b%20c"]])

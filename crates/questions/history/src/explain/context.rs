@@ -62,7 +62,8 @@ impl Explainer<'_> {
         let sources: Vec<_> = sources.map(|(_, object)| object).collect();
         let keys: Vec<&str> = sources.iter().map(|it| &*it.key).collect();
         let time = event.time().as_unix_micros();
-        let mut question = self.question(TopicSet::everything());
+        let topics = self.rules.topics_with_output();
+        let mut question = self.question(topics.map_or_else(TopicSet::everything, TopicSet::parse));
         question.times = Timestamp::from_unix_micros(time - LAST_LINES_DISTANCE_MAX)
             ..Timestamp::from_unix_micros(time + LAST_LINES_DISTANCE_MAX);
         let mut nearest = Vec::new();

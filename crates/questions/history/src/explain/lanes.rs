@@ -1,13 +1,14 @@
 //! Turns the events of objects into spans of their states.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 
 use foldhash::fast::RandomState;
+use hashbrown::HashMap;
 use tidings_api_types::history::{Lane, LaneRelation, Lanes, ObjectName, Span, Tone};
 use tidings_encoding::{EventView, FrameView, Index, Severity, Timestamp};
-use tidings_rules::{ObjectStatus, Phase, Rules};
+use tidings_rules::{AppliedRules, ObjectStatus, Phase, Rules};
 use tidings_timeline::{HistoryError, HistoryReader};
 
 use super::explainer::Explainer;
@@ -33,8 +34,10 @@ pub(super) const DELETED: &str = "deleted";
 pub(super) struct LaneCollector<'a> {
     rules: &'a Rules,
     times: Range<Timestamp>,
-    /// By topic, namespace, key and instance.
-    lanes: HashMap<[String; 4], Draft, RandomState>,
+    /// By topic, namespace, key and instance, with a newline after each.
+    lanes: HashMap<String, Draft, RandomState>,
+    /// Avoids an allocation for each event.
+    address: String,
     events: usize,
     earlier_events: usize,
     /// Whether a limit has left out spans.
@@ -78,9 +81,9 @@ impl Explainer<'_> {
             order: Order::NewestFirst,
             ..question
         };
-        let searched = self
-            .past
-            .scan(&question, self.limit, |it| lanes.add(it, LaneRelation::Own))?;
+        let searched = self.past.scan(&question, self.limit, |it| {
+            lanes.add(it, &self.rules.apply_to(it), LaneRelation::Own)
+        })?;
         lanes.finish(self.past.history(), lanes_max, searched.is_complete)
     }
 }
@@ -91,6 +94,7 @@ impl<'a> LaneCollector<'a> {
             rules,
             times,
             lanes: HashMap::default(),
+            address: String::new(),
             events: 0,
             earlier_events: 0,
             is_cut: false,
@@ -98,8 +102,13 @@ impl<'a> LaneCollector<'a> {
     }
 
     /// Adds an event of the history that is older than the previous one. Breaks at the limit on events.
-    pub(super) fn add(&mut self, event: &EventView<'_>, relation: LaneRelation) -> ControlFlow<()> {
-        self.add_start(event, relation, String::new());
+    pub(super) fn add(
+        &mut self,
+        event: &EventView<'_>,
+        applied: &AppliedRules<'_>,
+        relation: LaneRelation,
+    ) -> ControlFlow<()> {
+        self.add_start(event, applied, relation, String::new());
         self.events += 1;
         self.earlier_events += usize::from(event.time() < self.times.start);
         match self.events < EVENTS_MAX && self.earlier_events < EARLIER_EVENTS_MAX {
@@ -109,19 +118,36 @@ impl<'a> LaneCollector<'a> {
     }
 
     /// Adds the last event of an entry, which the history may have lost.
-    pub(super) fn add_entry(&mut self, event: &EventView<'_>, relation: LaneRelation) {
+    pub(super) fn add_entry(
+        &mut self,
+        event: &EventView<'_>,
+        applied: &AppliedRules<'_>,
+        relation: LaneRelation,
+    ) {
         if event.time() < self.times.end && self.lanes.len() < EVENTS_MAX {
-            self.add_start(event, relation, self.rules.describe(event).sentence);
+            self.add_start(
+                event,
+                applied,
+                relation,
+                self.rules.describe(event).sentence,
+            );
         }
     }
 
-    fn add_start(&mut self, event: &EventView<'_>, relation: LaneRelation, sentence: String) {
-        let is_deletion = Effect::of(event) == Some(Effect::Deleted);
+    fn add_start(
+        &mut self,
+        event: &EventView<'_>,
+        applied: &AppliedRules<'_>,
+        relation: LaneRelation,
+        sentence: String,
+    ) {
+        let effect = Effect::of(event);
+        let is_deletion = effect == Some(Effect::Deleted);
         let ObjectStatus {
             state,
             phase,
             instance,
-        } = match self.rules.status(event) {
+        } = match applied.status() {
             Some(status) if !is_deletion || status.phase == Phase::Ended => status,
             status if is_deletion => ObjectStatus {
                 state: DELETED.into(),
@@ -130,26 +156,28 @@ impl<'a> LaneCollector<'a> {
             },
             _ => return,
         };
-        let address = [
-            event.topic(),
-            event.namespace(),
-            event.key(),
-            instance.clone(),
-        ]
-        .map(String::from);
-        let lane = self.lanes.entry(address).or_insert_with(|| {
+        self.address.clear();
+        for part in [
+            event.topic_escaped(),
+            event.namespace_escaped(),
+            event.key_escaped(),
+            &instance,
+        ] {
+            self.address.extend([part, "\n"]);
+        }
+        let lane = self.lanes.entry_ref(&*self.address).or_insert_with(|| {
             let mut object = shown_name(event, self.rules);
             if !instance.is_empty() {
                 object.name = format!("{} ({instance})", object.name);
             }
-            let node = self.rules.node(event).into_owned();
+            let node = applied.node().into_owned();
             Draft {
                 object,
                 node,
                 relation,
                 starts: Vec::new(),
                 is_complete: false,
-                is_entry: !is_deletion && Effect::of(event).is_some(),
+                is_entry: !is_deletion && effect.is_some(),
             }
         });
         if lane.is_complete {
@@ -157,7 +185,7 @@ impl<'a> LaneCollector<'a> {
         }
         let start = Start {
             state: state.into_owned(),
-            tone: tone_of(self.rules.severity(event), phase),
+            tone: tone_of(applied.severity(), phase),
             is_end: phase == Phase::Ended,
             is_deletion,
             time: event.time(),

@@ -6,7 +6,7 @@ use memchr::memmem::Finder;
 use tidings_api_types::history::{LaneRelation, Lanes, ObjectHistory, ObjectName, Revision};
 use tidings_encoding::{EventView, Index, Timestamp, push_json_string};
 use tidings_filter::TopicSet;
-use tidings_rules::Relation;
+use tidings_rules::{AppliedRules, Relation};
 
 use super::explainer::{Explainer, only_changes, visible_entry};
 use super::health::{HealthCollector, Verdict};
@@ -99,15 +99,19 @@ impl Explainer<'_> {
         let (object, until) = (own_object(last, self.rules), question.times.end);
         let mut lanes = LaneCollector::new(self.rules, question.times.clone());
         let mut health = HealthCollector::new(self.rules, &object, until);
-        let is_complete =
-            self.scan_related(last, cluster, until, |event, relation, is_entry| {
-                health.add(event, relation);
+        let is_complete = self.scan_related(
+            last,
+            cluster,
+            until,
+            |event, applied, relation, is_entry| {
+                health.add(event, applied, relation);
                 if is_entry {
-                    lanes.add_entry(event, relation);
+                    lanes.add_entry(event, applied, relation);
                     return ControlFlow::Continue(());
                 }
-                lanes.add(event, relation)
-            })?;
+                lanes.add(event, applied, relation)
+            },
+        )?;
         lanes.end_deleted(|object| self.deletion_of(object))?;
         health.retire_deleted(|object| self.deletion_of(object))?;
         let latest_run = health
@@ -131,14 +135,19 @@ impl Explainer<'_> {
         };
         let mut health = HealthCollector::new(self.rules, &object, until);
         let mut events = 0;
-        self.scan_related(&last.view(), cluster, until, |event, relation, _| {
-            health.add(event, relation);
-            events += 1;
-            match events < STATE_EVENTS_MAX {
-                true => ControlFlow::Continue(()),
-                false => ControlFlow::Break(()),
-            }
-        })?;
+        self.scan_related(
+            &last.view(),
+            cluster,
+            until,
+            |event, applied, relation, _| {
+                health.add(event, applied, relation);
+                events += 1;
+                match events < STATE_EVENTS_MAX {
+                    true => ControlFlow::Continue(()),
+                    false => ControlFlow::Break(()),
+                }
+            },
+        )?;
         health.retire_deleted(|object| self.deletion_of(object))?;
         Ok(health.finish(None))
     }
@@ -150,22 +159,25 @@ impl Explainer<'_> {
         last: &EventView<'_>,
         cluster: &ClusterScope<'_>,
         until: Timestamp,
-        mut each: impl FnMut(&EventView<'_>, LaneRelation, bool) -> ControlFlow<()>,
+        mut each: impl FnMut(&EventView<'_>, &AppliedRules<'_>, LaneRelation, bool) -> ControlFlow<()>,
     ) -> Result<bool, MomentError> {
         let object = &own_object(last, self.rules);
         let in_cluster = object_in_cluster(last, cluster, self.rules);
-        let lane_relation = |event: &EventView<'_>| match is_of(event, object) {
-            true => Some(LaneRelation::Own),
-            false => (self.lane_relation(event, &in_cluster))
-                .filter(|_| cluster.includes(event, self.view, self.rules)),
+        let mut pass = |event: &EventView<'_>, is_entry| {
+            let applied = &self.rules.apply_to(event);
+            let relation = match is_of(event, object) {
+                true => Some(LaneRelation::Own),
+                false => lane_relation(applied, &in_cluster)
+                    .filter(|_| cluster.includes(event, self.view, self.rules)),
+            };
+            relation.map_or(ControlFlow::Continue(()), |it| {
+                each(event, applied, it, is_entry)
+            })
         };
         let mut events = self.question(TopicSet::everything());
         events.times.end = until;
         let keys = [&*object.key, &*object.name];
-        let searched = self.scan_keys(&events, &keys, |event| match lane_relation(event) {
-            Some(relation) => each(event, relation, false),
-            None => ControlFlow::Continue(()),
-        })?;
+        let searched = self.scan_keys(&events, &keys, |event| pass(event, false))?;
         // An allocation can run for longer than the history lasts.
         let finders = keys.map(|key| {
             let mut json = Vec::new();
@@ -178,9 +190,7 @@ impl Explainer<'_> {
                 && finders.iter().any(|it| it.find(entry.body()).is_some())
         });
         for event in entries.filter_map(|entry| visible_entry(entry, &events.filter)) {
-            if let Some(relation) = lane_relation(&event.view()) {
-                let _ = each(&event.view(), relation, true);
-            }
+            let _ = pass(&event.view(), true);
         }
         Ok(searched.is_complete)
     }
@@ -198,16 +208,6 @@ impl Explainer<'_> {
         }
         let last = self.last_event(&object_at(topic, namespace, key), Index(u64::MAX))?;
         Ok(last.filter(|it| Effect::of(&it.view()) == Some(Effect::Deleted)))
-    }
-
-    fn lane_relation(&self, event: &EventView<'_>, object: &Relation<'_>) -> Option<LaneRelation> {
-        let relations = self.rules.relations(event);
-        let relation = relations.iter().find(|it| is_same(it, object))?;
-        Some(if is_by_name(relation) {
-            LaneRelation::Name
-        } else {
-            LaneRelation::Member
-        })
     }
 
     /// The newest versions before a time, and whether there are more.
@@ -275,6 +275,15 @@ impl Explainer<'_> {
             previous: fields.previous,
         })
     }
+}
+
+fn lane_relation(event: &AppliedRules<'_>, object: &Relation<'_>) -> Option<LaneRelation> {
+    let relations = event.relations();
+    let relation = relations.iter().find(|it| is_same(it, object))?;
+    Some(match is_by_name(relation) {
+        true => LaneRelation::Name,
+        false => LaneRelation::Member,
+    })
 }
 
 fn is_of(event: &EventView<'_>, object: &Relation<'_>) -> bool {

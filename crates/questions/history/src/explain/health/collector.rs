@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tidings_api_types::history::{HealthStatus, LaneRelation, ObjectName, Tone};
 use tidings_encoding::{EventView, Timestamp};
-use tidings_rules::{Phase, Relation, Rules};
+use tidings_rules::{AppliedRules, Phase, Relation, Rules};
 
 use super::verdict::Verdict;
 use super::workload::{Member, judge_workload};
@@ -60,9 +60,14 @@ impl<'a> HealthCollector<'a> {
     }
 
     /// Adds an event that is older than the previous one.
-    pub(in crate::explain) fn add(&mut self, event: &EventView<'_>, relation: LaneRelation) {
+    pub(in crate::explain) fn add(
+        &mut self,
+        event: &EventView<'_>,
+        applied: &AppliedRules<'_>,
+        relation: LaneRelation,
+    ) {
         let effect = Effect::of(event);
-        let (status, is_deletion) = (self.rules.status(event), effect == Some(Effect::Deleted));
+        let (status, is_deletion) = (applied.status(), effect == Some(Effect::Deleted));
         if event.time() >= self.until || (status.is_none() && !is_deletion) {
             return;
         }
@@ -86,7 +91,7 @@ impl<'a> HealthCollector<'a> {
             self.deleted.insert(address);
             return;
         };
-        let node = self.rules.node(event);
+        let node = applied.node();
         // A node is not unhealthy because something that runs on it fails.
         if relation == LaneRelation::Member && node == self.object.name {
             return;
@@ -97,7 +102,7 @@ impl<'a> HealthCollector<'a> {
             object: object_name(&own_object(event, self.rules)),
             node: node.into_owned(),
             state: status.state.into_owned(),
-            tone: tone_of(self.rules.severity(event), status.phase),
+            tone: tone_of(applied.severity(), status.phase),
             is_end,
             is_retired: traits.is_retired || (!is_end && self.deleted.contains(&address)),
             created: traits.created.unwrap_or_default().into_owned(),
@@ -110,7 +115,7 @@ impl<'a> HealthCollector<'a> {
             } else {
                 HealthStatus::Degraded
             };
-            let title = self.rules.summary(event).map(|it| it.title);
+            let title = applied.summary().map(|it| it.title);
             let named = || format!("{} {}: {}", event.topic(), member.object.name, member.state);
             let title = title.unwrap_or_else(named);
             // The state alone would not explain the warning, as with a rollout that still runs.
