@@ -16,7 +16,10 @@ use parking_lot::{Condvar, Mutex};
 /// long questions, which would make those longer still.
 pub(crate) const INDEXER_NICENESS: i32 = 5;
 /// A question gets a third of such a core, because a client is waiting for the response.
-const QUESTION_NICENESS: i32 = 3;
+pub(crate) const QUESTION_NICENESS: i32 = 3;
+/// During a storm, the indexer comes first. If it fell behind, each question would have to read more new frames, and
+/// would leave it even less time.
+pub(crate) const QUESTION_NICENESS_IN_STORM: i32 = INDEXER_NICENESS + 3;
 /// After this time, a question moves to the background. Most are answered earlier.
 const FOREGROUND_TIME: Duration = Duration::from_millis(5);
 /// The same while long questions use all cores but one. Their clients send a request for each page.
@@ -88,12 +91,12 @@ impl Turn {
     }
 
     /// Lowers the priority of the calling thread, once, and waits for a turn.
-    pub(crate) fn take_first() -> Turn {
+    pub(crate) fn take_first(niceness: i32) -> Turn {
         thread_local! {
             static IS_LOWERED: Cell<bool> = const { Cell::new(false) };
         }
         if !IS_LOWERED.replace(true) {
-            lower_priority(QUESTION_NICENESS);
+            lower_priority(niceness);
         }
         TURNS.acquire();
         Turn {

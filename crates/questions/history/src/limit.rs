@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::background::Turn;
+use crate::background::{QUESTION_NICENESS, QUESTION_NICENESS_IN_STORM, Turn};
+use crate::index::Indexes;
 
 /// How long a question may run. Clones are cancelled together.
 #[derive(Clone, Debug)]
@@ -17,6 +18,8 @@ pub struct Limit {
     is_cancelled: Arc<AtomicBool>,
     /// Set if the question may move to the background. Has a turn once it is there.
     turn: Option<Arc<Mutex<Option<Turn>>>>,
+    /// Its niceness in the background.
+    niceness: i32,
 }
 
 impl Limit {
@@ -28,6 +31,7 @@ impl Limit {
             searched_bytes_min: 0,
             is_cancelled: Arc::default(),
             turn: None,
+            niceness: QUESTION_NICENESS,
         }
     }
 
@@ -43,6 +47,14 @@ impl Limit {
             turn: Some(Arc::default()),
             ..self
         }
+    }
+
+    /// If events arrive at a high rate, the question runs in the background only with the time that the indexer leaves.
+    pub fn giving_way_to(mut self, indexes: Option<&Indexes>) -> Limit {
+        if indexes.is_some_and(Indexes::follows_storm) {
+            self.niceness = QUESTION_NICENESS_IN_STORM;
+        }
+        self
     }
 
     /// A limit for a further step, which ends after `time_max` from now or when this one is cancelled.
@@ -92,7 +104,9 @@ impl Limit {
         let Some(turn) = &self.turn else { return };
         match &mut *turn.lock() {
             Some(turn) => turn.renew(),
-            none if Turn::is_needed_after(self.began.elapsed()) => *none = Some(Turn::take_first()),
+            none if Turn::is_needed_after(self.began.elapsed()) => {
+                *none = Some(Turn::take_first(self.niceness))
+            }
             None => {}
         }
     }

@@ -90,6 +90,7 @@ struct Current {
     /// By the first frame of a segment.
     coverage: BTreeMap<Index, Coverage>,
     saturated_until: Option<Instant>,
+    storm_until: Option<Instant>,
     has_uploader: bool,
     /// The first frame of the segment whose index the uploader has last missed, and when.
     awaited: Option<(Index, Instant)>,
@@ -167,6 +168,16 @@ impl Indexes {
     /// Whether publishers leave so little of the machine that the indexer cannot keep up, and has made way for them.
     pub(crate) fn is_saturated(&self) -> bool {
         (self.current.lock().saturated_until).is_some_and(|until| Instant::now() < until)
+    }
+
+    /// Whether events arrive at a high rate, and the indexer tries to keep up.
+    pub(crate) fn follows_storm(&self) -> bool {
+        let storm_until = self.current.lock().storm_until;
+        storm_until.is_some_and(|until| Instant::now() < until) && !self.is_saturated()
+    }
+
+    pub(super) fn set_storm(&self, until: Instant) {
+        self.current.lock().storm_until = Some(until);
     }
 
     pub(super) fn set_saturated(&self, until: Instant) {

@@ -20,6 +20,8 @@ const SAMPLE_TIME: Duration = Duration::from_millis(100);
 const RATE_SECONDS: f64 = 0.5;
 /// From this many new frames a second on, publishers count as active.
 const ACTIVE_FRAMES_PER_SECOND: f64 = 200.0;
+/// From this many on, the indexer needs a large part of a core.
+const STORM_FRAMES_PER_SECOND: f64 = 5_000.0;
 /// With active publishers, the server counts as busy if its other threads use this much of a core.
 const BUSY_CORES: f64 = 0.3;
 /// The server counts as busy or saturated for this long after the last such measurement. A slow sync can stall all
@@ -173,6 +175,9 @@ impl Pace {
             others: others.as_secs_f64() / seconds,
         };
         self.has_publishers = frame_rate >= ACTIVE_FRAMES_PER_SECOND;
+        if self.mean_frame_rate >= STORM_FRAMES_PER_SECOND {
+            self.indexes.set_storm(self.sample.time + BUSY_TIME_MIN);
+        }
         if self.has_publishers && demand.others >= BUSY_CORES {
             self.busy_until = self.sample.time + BUSY_TIME_MIN;
             if demand.saturates(*CORES, self.has_questions()) {

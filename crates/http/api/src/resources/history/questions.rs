@@ -35,7 +35,9 @@ pub(crate) async fn ask<T: Send + 'static>(
         .question_slots
         .acquire(caller.team(), time_max)
         .await?;
-    let limit = Limit::new(time_max).on_own_thread();
+    let limit = Limit::new(time_max)
+        .on_own_thread()
+        .giving_way_to(app.shared.indexes.as_deref());
     let history = app.timeline.broker().history();
     let history = QuestionReader::new(
         history,
