@@ -61,7 +61,7 @@ struct ActiveSegment {
     generation: u32,
     /// Where the next record is written; everything before it is on disk.
     end: u64,
-    /// End of the preallocated blocks, all of which were written before. A multiple of the block
+    /// End of the preallocated blocks, which were written or reserved before. A multiple of the block
     /// size if there is a block writer.
     filled: u64,
     /// Writes with direct I/O; `None` where that is not possible.
