@@ -133,16 +133,19 @@ impl Reader {
         Ok(())
     }
 
-    /// Waits until a running command has printed this, and returns its output.
+    /// Waits until a running command has printed a line with this text, and returns its complete lines.
     fn await_output(&mut self, command: &str, expected: &str) -> Result<String> {
         let mut all = self.running.iter_mut();
         let running = all.rfind(|running| running.command == command);
         let running = running.with_context(|| format!("{command} does not run"))?;
         let started = Instant::now();
         loop {
-            let printed = std::fs::read_to_string(&running.output)?;
-            if printed.contains(expected) {
-                return Ok(printed);
+            let printed = std::fs::read(&running.output)?;
+            let printed = String::from_utf8_lossy(&printed);
+            // A program can write one line in several pieces.
+            let (lines, _) = printed.rsplit_once('\n').unwrap_or_default();
+            if lines.contains(expected) {
+                return Ok(lines.to_owned());
             }
             if started.elapsed() > PROGRAM_TIMEOUT || running.child.try_wait()?.is_some() {
                 bail!("{command} did not print {expected:?}, but: {printed}");
