@@ -23,16 +23,16 @@ pub fn run_lines(
 
 /// Runs a command to its end, and passes on each line of its output and errors, in the order in which it prints them.
 pub fn run_all_lines(
-    mut command: Command,
+    command: &mut Command,
     limit: Option<Duration>,
     on_line: impl FnMut(&str),
 ) -> Result<()> {
     let (output, writer) = std::io::pipe().context("cannot make a pipe")?;
     command.stdout(writer.try_clone()?).stderr(writer);
-    let child = spawn(&mut command)?;
-    // It has copies of the writer, and the output would never end.
-    drop(command);
-    await_end(child, output, limit, on_line)
+    let child = spawn(command);
+    // The command has copies of the writer, and the output would never end.
+    command.stdout(Stdio::inherit()).stderr(Stdio::inherit());
+    await_end(child?, output, limit, on_line)
 }
 
 fn spawn(command: &mut Command) -> Result<Child> {

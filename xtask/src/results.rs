@@ -1,10 +1,10 @@
 //! Reads what the test runners of one `cargo test` print.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 /// A test that lacks a program prints this and the program's name; `tidings_interop::missing_requirement` writes it.
 const MISSING: &str = "cannot run here without ";
-/// How much of a failed test's output the summary repeats.
+/// How much output of a failed test or command the summary repeats.
 const FAILURE_LINES_MAX: usize = 16;
 const FAILURE_LINE_CHARS_MAX: usize = 300;
 
@@ -22,6 +22,8 @@ pub struct Results {
     pub tally: Tally,
     /// The name of each failed test, and the lines from its panic or error on.
     pub failures: Vec<(String, Vec<String>)>,
+    /// The end of the output, which says why a command without tests has failed.
+    pub last_lines: VecDeque<String>,
     /// Test programs that started and did not print a result yet.
     unfinished: u64,
     /// Test programs that printed a result.
@@ -40,6 +42,7 @@ impl Results {
     /// A runner prints the output of each failed test under `---- name stdout ----`, and its result last.
     pub fn read(&mut self, line: &str) {
         let line = line.trim();
+        self.keep_as_last(line);
         if line.starts_with("running ") && (line.ends_with(" tests") || line.ends_with(" test")) {
             self.unfinished += 1;
         } else if let Some(result) = line.strip_prefix("test result: ") {
@@ -61,6 +64,13 @@ impl Results {
         }
     }
 
+    fn keep_as_last(&mut self, line: &str) {
+        if self.last_lines.len() == FAILURE_LINES_MAX {
+            self.last_lines.pop_front();
+        }
+        self.last_lines.push_back(shortened(line));
+    }
+
     fn keep_for_summary(&mut self, line: &str) {
         let Some((_, lines)) = self.failures.last_mut() else {
             return;
@@ -68,7 +78,7 @@ impl Results {
         let is_cause = line.contains(" panicked at ") || line.starts_with("Error: ");
         let has_text = line.contains(char::is_alphanumeric);
         if (is_cause || !lines.is_empty()) && has_text && lines.len() < FAILURE_LINES_MAX {
-            lines.push(line.chars().take(FAILURE_LINE_CHARS_MAX).collect());
+            lines.push(shortened(line));
         }
     }
 
@@ -89,6 +99,10 @@ impl Results {
         }
         programs
     }
+}
+
+fn shortened(line: &str) -> String {
+    line.chars().take(FAILURE_LINE_CHARS_MAX).collect()
 }
 
 // === impl Tally ===

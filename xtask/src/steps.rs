@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 
-use crate::child::run_lines;
+use crate::child::run_all_lines;
 use crate::results::{Results, Tally};
 use crate::test_programs::{self, TestProgram};
 
@@ -24,7 +24,7 @@ pub struct Steps {
     missing: BTreeMap<String, u64>,
     /// The command that installs each missing program.
     remedies: BTreeMap<String, String>,
-    /// The name and the cause of each failed test, by step.
+    /// A heading and the cause for each failed test or command, by step.
     failures: BTreeMap<String, Vec<(String, Vec<String>)>>,
 }
 
@@ -77,7 +77,11 @@ impl Steps {
         let mut results = Results::default();
         let end = match self.stream(name, command, &mut results) {
             Ok(()) => End::Passed(results.tally),
-            Err(error) => End::Failed(results.tally, format!("{error:#}")),
+            Err(error) => {
+                let cause = ("the end of its output:".into(), results.last_lines.into());
+                self.failures.insert(name.to_owned(), vec![cause]);
+                End::Failed(results.tally, format!("{error:#}"))
+            }
         };
         self.close(name, started, end)
     }
@@ -135,7 +139,9 @@ impl Steps {
                 *self.missing.entry(program).or_default() += tests;
             }
         }
-        self.failures.insert(name.to_owned(), results.failures);
+        let failures = results.failures.into_iter();
+        let failures = failures.map(|(test, cause)| (format!("failed test: {test}"), cause));
+        self.failures.insert(name.to_owned(), failures.collect());
         if run.is_ok() && results.tally.passed == 0 {
             run = Err(anyhow::anyhow!("it ran no test"));
         }
@@ -183,8 +189,8 @@ impl Steps {
         let mut sum = Tally::default();
         for step in &self.done {
             println!("{}", step.row());
-            for (test, cause) in self.failures.get(&step.name).into_iter().flatten() {
-                println!("    failed test: {test}");
+            for (heading, cause) in self.failures.get(&step.name).into_iter().flatten() {
+                println!("    {heading}");
                 cause.iter().for_each(|line| println!("      {line}"));
             }
             let counted = step.counted();
@@ -216,7 +222,7 @@ impl Steps {
             }
         };
         copy(&format!("\n==> {name}: {}\n", shown(command)));
-        let end = run_lines(command, self.limit, |line| {
+        let end = run_all_lines(command, self.limit, |line| {
             copy(line);
             results.read(line);
         });
@@ -320,6 +326,17 @@ mod tests {
         assert!(!steps.run("hangs", &mut hangs));
         assert!(started.elapsed() < Duration::from_secs(60));
         assert!(steps.done[0].row().contains("still running after 200ms"));
+    }
+
+    #[test]
+    fn summary_has_the_last_errors_of_a_failed_command() {
+        let mut steps = Steps::default();
+        let mut fails = Command::new("sh");
+        fails.args(["-c", "seq 20; echo the cause >&2; exit 1"]);
+        assert!(!steps.run("fails", &mut fails));
+        let (_, lines) = &steps.failures["fails"][0];
+        assert_eq!(lines[0], "6");
+        assert_eq!(lines[15..], ["the cause"]);
     }
 
     #[test]

@@ -97,10 +97,10 @@ impl TestProgram {
         rank.unwrap_or(SLOWEST.len())
     }
 
-    fn run(self, limit: Duration) -> Finished {
+    fn run(mut self, limit: Duration) -> Finished {
         let started = Instant::now();
         let mut output = String::new();
-        let end = run_all_lines(self.command, Some(limit), |line| output += line);
+        let end = run_all_lines(&mut self.command, Some(limit), |line| output += line);
         Finished {
             name: self.name,
             elapsed: started.elapsed(),
