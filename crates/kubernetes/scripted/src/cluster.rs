@@ -20,6 +20,8 @@ pub struct Cluster {
     pub only_namespace: Option<String>,
     /// The kinds that the client may not read.
     pub forbidden_kinds: BTreeSet<String>,
+    /// Only the next request for each of these kinds is forbidden.
+    pub kinds_forbidden_once: BTreeSet<String>,
     /// The kinds whose definition is not installed.
     pub missing_kinds: BTreeSet<String>,
     /// Whether new watches send nothing and do not end.
@@ -88,6 +90,7 @@ impl Default for Cluster {
             throttles_page: None,
             only_namespace: None,
             forbidden_kinds: BTreeSet::new(),
+            kinds_forbidden_once: BTreeSet::new(),
             missing_kinds: BTreeSet::new(),
             silences_watches: false,
             started_lists: Vec::new(),

@@ -76,6 +76,7 @@ pub(crate) async fn respond(
         };
         if let Some(kind) = kind_of(plural).filter(|kind| is_installed(kind)) {
             let is_permitted = !state.forbidden_kinds.contains(kind)
+                && !state.kinds_forbidden_once.remove(kind)
                 && state
                     .only_namespace
                     .as_deref()

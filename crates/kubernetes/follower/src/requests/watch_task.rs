@@ -44,6 +44,8 @@ pub(super) struct WatchTask {
     identity_denied_at: Option<Instant>,
     /// Whether the latest watch stayed open for some time.
     has_worked: bool,
+    /// Whether the watch of all namespaces was still forbidden after its substitute was permitted.
+    needs_substitute: bool,
 }
 
 /// Why a watch is not open.
@@ -52,6 +54,8 @@ enum Stop {
     Cancelled,
     /// Its list has failed, which the tracker knows already.
     ListFailed,
+    /// It is a substitute, and the account may now read all namespaces.
+    Unneeded,
     Ended(Ending),
     Request(Error),
 }
@@ -99,6 +103,7 @@ impl WatchTask {
             updates,
             identity_denied_at: None,
             has_worked: false,
+            needs_substitute: false,
         }
     }
 
@@ -160,7 +165,7 @@ impl WatchTask {
     async fn follow(&mut self, watch: &Watch) -> Option<Status> {
         let (ending, status) = match self.open_and_read(watch).await {
             Ok(()) => (Ending::Complete, None),
-            Err(Stop::Cancelled | Stop::ListFailed) => return None,
+            Err(Stop::Cancelled | Stop::ListFailed | Stop::Unneeded) => return None,
             Err(Stop::Ended(ending)) => (ending, None),
             Err(Stop::Request(error)) => {
                 (Ending::of_failed_request(&error), error.status().cloned())
@@ -198,6 +203,9 @@ impl WatchTask {
             .list(&all, &one_object())
             .await?
             .resource_version;
+        if watch.is_substitute {
+            self.confirm_substitute(all).await?;
+        }
         let (reply, start) = oneshot::channel();
         let opening = Opening {
             cluster_uid: self.cluster_uid().await?,
@@ -248,6 +256,17 @@ impl WatchTask {
         self.send_batch(watch, &mut batch).await?;
         self.has_worked = opened_at.elapsed() >= WORKING_DURATION_MIN;
         result
+    }
+
+    /// A permission for all namespaces can arrive between its denial and the substitute's request. The substitute would
+    /// then hide the other namespaces until its watch times out, and their first list would be reported as a gap.
+    async fn confirm_substitute(&mut self, mut scope: Scope) -> Result<(), Stop> {
+        scope.namespace = None;
+        if !self.needs_substitute && self.client.list(&scope, &one_object()).await.is_ok() {
+            return Err(Stop::Unneeded);
+        }
+        self.needs_substitute = true;
+        Ok(())
     }
 
     async fn cluster_uid(&mut self) -> Result<Option<String>, Error> {

@@ -122,6 +122,18 @@ async fn account_without_a_cluster_role_follows_its_own_namespace() {
 }
 
 #[tokio::test]
+async fn cluster_role_that_arrives_just_after_a_denial_covers_all_namespaces_without_a_gap() {
+    let (cluster, timeline) = Cluster::with_kinds(&["pods"]).await;
+    cluster.put("shop", "web", 1);
+    cluster
+        .server
+        .script(|it| it.kinds_forbidden_once.insert("Pod".to_owned()));
+    let follower = cluster.start_follower(&timeline);
+    assert_outline(&timeline, &["Listed web"]).await;
+    until_healthy(&follower).await;
+}
+
+#[tokio::test]
 async fn invalid_lines_are_reported_and_do_not_stop_the_watch() {
     let (cluster, timeline) = Cluster::with_kinds(&["pods", "events"]).await;
     let follower = cluster.follow(&timeline, 2).await;
