@@ -35,7 +35,7 @@ impl Problem {
     }
 
     pub(super) fn demo_incomplete() -> Problem {
-        Problem::new("the demo is still storing its day: wait a moment")
+        Problem::new("the demo is still storing or indexing its day: wait a few seconds")
     }
 
     pub(super) fn no_leader() -> Problem {
