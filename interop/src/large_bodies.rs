@@ -111,17 +111,11 @@ impl LargeBodies {
     }
 
     /// Sends them at once, and checks each status. Returns their number.
-    ///
-    /// Events are sent one after another, beside the rest. An agent parses them on a thread that serves requests, so
-    /// together they would need no more memory there, and only delay other clients.
     pub fn send(&self, address: SocketAddr, token: &str) -> Result<usize> {
-        let are_events = |a: &LargeBody, b: &LargeBody| [a.target, b.target] == ["/v1/events"; 2];
         thread::scope(|scope| {
             let mut threads = Vec::new();
-            for bodies in self.0.chunk_by(are_events) {
-                threads.push(
-                    scope.spawn(move || bodies.iter().try_for_each(|it| it.send(address, token))),
-                );
+            for body in &self.0 {
+                threads.push(scope.spawn(move || body.send(address, token)));
             }
             for thread in threads {
                 thread

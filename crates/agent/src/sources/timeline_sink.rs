@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use futures_util::future::BoxFuture;
 use tidings_api::{
     Backend, CommandResult, ProposeFailure, RequestMemory, gluster_event, parsing_bytes,
-    payload_validators, reserved_name_reason,
+    payload_validators, reserved_name_reason, work_on_body,
 };
 use tidings_api_types::ErrorCode;
 use tidings_encoding::{DEFAULT_NAMESPACE, Limits, NewEvent, Payload, tree_bytes};
@@ -121,10 +121,13 @@ impl EventSink for TimelineSink {
             return Err(Rejection { code, message });
         }
         let validators = payload_validators(&self.backend, &self.payload_validators);
-        validators.memory_bytes(events, &self.limits)?;
-        validators.check(events).map_err(|invalid| Rejection {
-            code: ErrorCode::PayloadMisfit.to_string(),
-            message: invalid.to_string(),
+        let bytes = events.iter().map(|it| it.payload.get().len()).sum();
+        work_on_body(bytes, || {
+            validators.memory_bytes(events, &self.limits)?;
+            validators.check(events).map_err(|invalid| Rejection {
+                code: ErrorCode::PayloadMisfit.to_string(),
+                message: invalid.to_string(),
+            })
         })
     }
 }

@@ -75,6 +75,7 @@ pub use config::token::Token;
 pub use config::{
     ApiConfig, ClientShare, HttpConfig, LinkConfig, PublishConfig, StateConfig, StreamConfig,
 };
+pub use handling::large_body::work_on_body;
 pub use protocol::cors::{Origin, OriginError};
 pub use protocol::trusted_proxies::TrustedProxies;
 pub use resources::counters::CounterTask;

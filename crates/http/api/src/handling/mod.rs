@@ -6,6 +6,7 @@ pub(crate) mod forward;
 pub(crate) mod freshness;
 pub(crate) mod inbox_address;
 pub(crate) mod item_list;
+pub(crate) mod large_body;
 pub(crate) mod propose;
 pub(crate) mod quota_check;
 pub(crate) mod request_body;

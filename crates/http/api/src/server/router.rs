@@ -1,5 +1,6 @@
 //! Takes each request through validation, authorization and limits to its handler, or on a relay to a server.
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use axum::body::Body;
@@ -26,6 +27,7 @@ use crate::app::App;
 use crate::app::inboxes::relay::RELAYED_PATH;
 use crate::error::{ApiError, ApiResult};
 use crate::handling::forward::{forward, forward_streaming};
+use crate::handling::large_body::run_handler;
 use crate::handling::request_body::{KeptMemory, with_decoded_body};
 use crate::protocol::cors;
 use crate::protocol::peer_address::PeerAddress;
@@ -89,8 +91,11 @@ async fn handle(
     let mut response = match cors::preflight(origin, request.method(), request.headers()) {
         Some(response) => response,
         // A signature covers the bytes as they were sent, and the inbox's secret replaces the token.
-        None if path == DELIVERY_PATH => next.run(request).await,
-        None => with_decoded_body(app, request, |request| gate.respond(path, request, next)).await,
+        None if path == DELIVERY_PATH => run_handler(pin!(next.run(request))).await,
+        None => {
+            let respond = |request| gate.respond(path, request, next);
+            run_handler(pin!(with_decoded_body(app, request, respond))).await
+        }
     };
     cors::add_headers(origins, origin, response.headers_mut());
     let disguised = response.extensions().get::<DisguisedStatus>();

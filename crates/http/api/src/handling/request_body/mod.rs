@@ -17,6 +17,7 @@ use crate::access::caller::Caller;
 use crate::app::App;
 use crate::app::request_memory::{Account, Reservation, parsing_bytes};
 use crate::error::{ApiError, ApiResult};
+use crate::handling::large_body::note_body;
 
 pub(crate) use gzip::{
     decode_error, invalid_gzip, is_gzip, unsupported_encoding, with_decoded_body,
@@ -212,6 +213,7 @@ pub(crate) async fn read_counted(
         }
         joined.extend_from_slice(&data);
     }
+    note_body(first.len() + joined.len()).await;
     Ok(if joined.is_empty() {
         first
     } else {

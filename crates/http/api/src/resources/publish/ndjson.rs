@@ -20,6 +20,7 @@ use crate::access::caller::{Caller, Revocation};
 use crate::app::App;
 use crate::app::request_memory::{Account, Reservation, parsing_bytes};
 use crate::error::ApiError;
+use crate::handling::large_body::work_on_body;
 use crate::handling::request_body::decode_error;
 use crate::protocol::clock;
 use crate::resources::publish::transaction::CommandBuilder;
@@ -331,9 +332,12 @@ impl LineResults {
             self.reject_long_line();
             return;
         }
-        if line.trim_ascii().is_empty() {
-            return;
+        if !line.trim_ascii().is_empty() {
+            work_on_body(line.len(), || self.push_transaction(line));
         }
+    }
+
+    fn push_transaction(&mut self, line: &[u8]) {
         if self.group.is_empty() {
             self.group.reserve(self.group_bytes);
         }
