@@ -6,7 +6,7 @@ use tidings_platform::Priority;
 use tidings_timeline::{
     Erasures, HistoryError, HistoryReader, Outcome, SegmentHasher, StateView, chain_end,
 };
-use tokio::time::{self, MissedTickBehavior};
+use tokio::time::{self, Instant, MissedTickBehavior};
 
 use super::{SegmentDigest, extend, has_frame_chain};
 use crate::{
@@ -135,7 +135,8 @@ impl ChainExtender {
     }
 }
 
-/// Computes the digests of a segment in idle time.
+/// Computes the digests of a segment in idle time. It also pauses as long as it works: without a processor's instructions
+/// for SHA-256, the steps that find no idle time would take much of a core from publishers.
 async fn hash(
     history: Arc<dyn HistoryReader>,
     first: Index,
@@ -143,6 +144,7 @@ async fn hash(
 ) -> Result<Option<SegmentDigest>, HistoryError> {
     let mut hasher = SegmentHasher::new(first, last).with_priority(Priority::Idle);
     loop {
+        let started = Instant::now();
         let history = history.clone();
         let step = tidings_platform::spawn_blocking(move || {
             let digest = hasher.read(&*history, STEP_BYTES);
@@ -155,5 +157,6 @@ async fn hash(
             return Ok(Some(digest.into()));
         }
         hasher = continued;
+        time::sleep(started.elapsed()).await;
     }
 }
