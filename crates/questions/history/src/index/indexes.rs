@@ -228,10 +228,15 @@ impl Indexes {
         self.files.lock()
     }
 
-    /// Returns the current parts, and records the time of the question, so that the indexer covers the active segment.
-    pub(crate) fn parts_for_question(&self) -> Parts {
+    /// Returns the current parts for a question about this many frames. Records its time if it needs an index, so that
+    /// the indexer hurries.
+    pub(crate) fn parts_for_question(&self, frames: u64) -> Parts {
+        /// Reading fewer frames takes about a millisecond. The tracker of incidents does that all the time.
+        const FRAMES_MIN: u64 = 1_000;
         let mut current = self.current.lock();
-        current.last_question = Some(Instant::now());
+        if frames >= FRAMES_MIN {
+            current.last_question = Some(Instant::now());
+        }
         current.parts.clone()
     }
 

@@ -1,7 +1,8 @@
 //! Keeps the indexer, and other work in the background, out of the way of publishers.
 //!
 //! The indexer keeps up with publishers as long as the machine has room for both. If it has not, the server is
-//! *saturated*: the indexer would fall behind anyway, so it leaves nearly all of the time to publishers.
+//! *saturated*: the indexer would fall behind anyway, so it leaves nearly all of the time to publishers. On a busy server,
+//! it makes up for that slowly, unless a question or an upload needs the index.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -33,6 +34,11 @@ const USABLE_SHARE: f64 = 0.7;
 const INDEXER_CORES: f64 = 0.6;
 /// The same while there are questions, each of which would otherwise read all new frames.
 const INDEXER_CORES_WITH_QUESTIONS: f64 = 0.9;
+/// While the server is busy and the index is not needed, the indexer may use this many times what the new frames take.
+/// The reserve covers the writing of files, and the time in which other threads have its core.
+const KEEPING_UP_FACTOR: f64 = 1.5;
+/// It may then also use this much of a core for its backlog.
+const CATCHING_UP_CORES: f64 = 0.05;
 /// After a question, further ones are expected for this long.
 const QUESTIONS_TIME: Duration = Duration::from_secs(60);
 /// The indexer's time for a frame is the mean of about this many.
@@ -104,7 +110,7 @@ impl Pace {
     }
 
     /// Called by the indexer after each piece of work, with the frames that it has indexed. Pauses if the server is
-    /// saturated.
+    /// saturated, or if it is busy and the index is not needed.
     pub(super) fn pause(&mut self, frames: u64) -> Result<(), Stopped> {
         let used = self.take_used();
         if frames > 0 {
@@ -116,7 +122,11 @@ impl Pace {
             Some(_) => PAUSE_FACTOR_FOR_UPLOAD,
             None => PAUSE_FACTOR,
         };
-        self.wait_while(used * factor, |pace, _| pace.indexes.is_saturated())
+        self.wait_while(used * factor, |pace, _| pace.indexes.is_saturated())?;
+        let pause = used.mul_f64(busy_pause_factor(self.indexer_demand()));
+        self.wait_while(pause, |pace, _| {
+            pace.is_busy() && !pace.has_questions() && pace.indexes.awaited().is_none()
+        })
     }
 
     /// Called after each piece of other work, which has a deadline. Pauses if the server is busy, and as long as the
@@ -127,9 +137,19 @@ impl Pace {
     pub fn pause_at_most(&mut self, pause_max: Duration) -> Result<(), Stopped> {
         let used = self.take_used();
         self.wait_while((used * PAUSE_FACTOR).min(pause_max), |pace, waited| {
-            let is_busy = Instant::now() < pace.busy_until;
-            pace.indexes.is_saturated() || (is_busy && waited < used * PAUSE_FACTOR_WHILE_BUSY)
+            pace.indexes.is_saturated()
+                || (pace.is_busy() && waited < used * PAUSE_FACTOR_WHILE_BUSY)
         })
+    }
+
+    fn is_busy(&self) -> bool {
+        Instant::now() < self.busy_until
+    }
+
+    /// How many cores the indexer needs to keep up with the publishers.
+    fn indexer_demand(&self) -> f64 {
+        let (count, time) = self.indexed;
+        self.mean_frame_rate * time.as_secs_f64() / count.max(1) as f64
     }
 
     /// The thread's CPU time since the last call.
@@ -167,11 +187,11 @@ impl Pace {
         let before = std::mem::replace(&mut self.sample, Sample::take(&self.indexes));
         let seconds = (self.sample.time - before.time).as_secs_f64();
         let frames = self.sample.newest.get().saturating_sub(before.newest.get());
-        let (frame_rate, (count, time)) = (frames as f64 / seconds, self.indexed);
+        let frame_rate = frames as f64 / seconds;
         let others = self.sample.others.saturating_sub(before.others);
         self.mean_frame_rate = next_mean(self.mean_frame_rate, frame_rate, seconds);
         let demand = Demand {
-            indexer: self.mean_frame_rate * time.as_secs_f64() / count.max(1) as f64,
+            indexer: self.indexer_demand(),
             others: others.as_secs_f64() / seconds,
         };
         self.has_publishers = frame_rate >= ACTIVE_FRAMES_PER_SECOND;
@@ -208,6 +228,12 @@ impl Sample {
     }
 }
 
+/// How many times as long as it works the indexer pauses on a busy server, if new frames take this many cores.
+fn busy_pause_factor(demand: f64) -> f64 {
+    let cores = KEEPING_UP_FACTOR * demand + CATCHING_UP_CORES;
+    (1.0 / cores - 1.0).max(0.0)
+}
+
 /// The moving average after a sample of so many seconds.
 fn next_mean(mean: f64, sample: f64, seconds: f64) -> f64 {
     sample + (mean - sample) * (-seconds / RATE_SECONDS).exp()
@@ -226,6 +252,15 @@ mod tests {
         let after_stall = next_mean(20_000.0, 0.0, 0.3);
         assert!(next_mean(after_stall, 80_000.0, 0.1) < 24_000.0);
         assert!(next_mean(0.0, 100_000.0, 0.4) > 50_000.0);
+    }
+
+    #[test]
+    fn indexer_of_a_busy_server_keeps_up_but_catches_up_slowly() {
+        let cores = |demand| 1.0 / (1.0 + busy_pause_factor(demand));
+        for demand in [0.0, 0.01, 0.1, 0.5, 0.9] {
+            assert!(cores(demand) > demand + 0.04, "{demand}");
+        }
+        assert!(cores(0.01) < 0.1);
     }
 
     #[test]

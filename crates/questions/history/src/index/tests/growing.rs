@@ -32,7 +32,7 @@ fn active_segment_is_indexed_in_memory_until_it_is_sealed() {
             status.unindexed_bytes < 512 << 10 && status.file_bytes == 0,
             "{status:?}"
         );
-        assert!(indexed.indexes.parts_for_question().0.len() < 8);
+        assert!(indexed.indexes.local_parts().0.len() < 8);
         let (found, read) = indexed.find(&search("word:word77"));
         assert!(found == [77] && read < 64, "{found:?} {read}");
 
@@ -59,7 +59,7 @@ fn draft_continues_after_a_full_part() {
         numbers.for_each(|it| indexed.history.push(&[of_type(it)]));
         indexed.build(&mut maintenance, built_in());
     }
-    assert_eq!(indexed.indexes.parts_for_question().0.len(), 2);
+    assert_eq!(indexed.indexes.local_parts().0.len(), 2);
     indexed.history.seal();
     assert_eq!(indexed.build(&mut maintenance, built_in()), 1);
     // Each round also reads one frame for its checksum.
@@ -115,5 +115,15 @@ proptest! {
         fs::remove_file(path).unwrap();
         indexed.build(&mut indexed.maintenance(), built_in());
         prop_assert!(fs::read(path).unwrap() == of_draft);
+    }
+}
+
+#[test]
+fn only_a_question_about_many_frames_makes_the_indexer_hurry() {
+    let indexed = Indexed::new(MemoryHistory::default(), 100);
+    for hurries in [false, true] {
+        (0..600).for_each(|_| indexed.history.push(&[event_json("T", "a", "k", "{}")]));
+        indexed.find(&search("quokka"));
+        assert_eq!(indexed.indexes.had_question_within(Duration::MAX), hurries);
     }
 }
