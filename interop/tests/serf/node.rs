@@ -386,7 +386,8 @@ impl Node {
             if let Some(status) = self.child.try_wait().unwrap() {
                 panic!("{} exited with {status} during its start", self.name());
             }
-            self.log().contains("Serf agent running!")
+            // "Serf agent running!" comes before the join, and the agent ignores events from before its join.
+            self.log().contains("Log data will now stream")
         });
     }
 }
