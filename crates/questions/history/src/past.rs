@@ -58,6 +58,21 @@ impl Past {
         scan_events(self.walk(question, limit), question, each)
     }
 
+    /// As [`scan`](Past::scan), for work that follows the new frames all the time. The indexer does not hurry for it, as
+    /// it would otherwise never make way for publishers.
+    ///
+    /// # Errors
+    /// The history is damaged or cannot be read.
+    pub fn scan_routinely(
+        &self,
+        question: &Question,
+        limit: &Limit,
+        each: impl FnMut(&EventView<'_>) -> ControlFlow<()>,
+    ) -> Result<Searched, HistoryError> {
+        let walk = Walk::new(&*self.history, self.indexes.as_deref(), question, limit);
+        scan_events(walk, question, each)
+    }
+
     /// Lets the indexer complete the columns of those of these fields that are in the payload.
     pub(crate) fn record_asked<'a>(&self, fields: impl Iterator<Item = &'a GroupField>) {
         if let Some(indexes) = &self.indexes {
@@ -67,6 +82,9 @@ impl Past {
     }
 
     pub(crate) fn walk<'a>(&'a self, question: &'a Question, limit: &'a Limit) -> Walk<'a> {
+        if let Some(indexes) = &self.indexes {
+            indexes.record_question();
+        }
         Walk::new(&*self.history, self.indexes.as_deref(), question, limit)
     }
 }

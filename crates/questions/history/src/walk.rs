@@ -70,11 +70,10 @@ impl<'a> Walk<'a> {
         let retained = |index: Index| index.max(oldest).min(newest.next());
         let start = retained(question.frames.start);
         let all = start..retained(question.frames.end).max(start);
-        let frames = all.end.get() - all.start.get();
         Walk {
             history,
             indexes,
-            parts: (indexes.map(|it| it.parts_for_question(frames))).unwrap_or_default(),
+            parts: indexes.map(Indexes::local_parts).unwrap_or_default(),
             question,
             limit,
             plan: Plan::new(question),

@@ -228,19 +228,12 @@ impl Indexes {
         self.files.lock()
     }
 
-    /// Returns the current parts for a question about this many frames. Records its time if it needs an index, so that
-    /// the indexer hurries.
-    pub(crate) fn parts_for_question(&self, frames: u64) -> Parts {
-        /// Reading fewer frames takes about a millisecond. The tracker of incidents does that all the time.
-        const FRAMES_MIN: u64 = 1_000;
-        let mut current = self.current.lock();
-        if frames >= FRAMES_MIN {
-            current.last_question = Some(Instant::now());
-        }
-        current.parts.clone()
+    /// Lets the indexer hurry for a while, because further questions will probably follow.
+    pub(crate) fn record_question(&self) {
+        self.current.lock().last_question = Some(Instant::now());
     }
 
-    pub(super) fn local_parts(&self) -> Parts {
+    pub(crate) fn local_parts(&self) -> Parts {
         self.current.lock().parts.clone()
     }
 

@@ -95,10 +95,12 @@ impl Watcher {
             Question::new(Filter::everything(rules.clone()).at_least(Severity::Warning));
         question.frames = from..end;
         let mut batch = Batch::default();
-        explainer.past.scan(&question, explainer.limit, |event| {
-            batch.note(event, rules.severity(event));
-            ControlFlow::Continue(())
-        })?;
+        explainer
+            .past
+            .scan_routinely(&question, explainer.limit, |event| {
+                batch.note(event, rules.severity(event));
+                ControlFlow::Continue(())
+            })?;
         watcher.add(batch, examiner);
         Ok(watcher)
     }
@@ -250,18 +252,20 @@ impl Watcher {
             filter(&selection.exact),
         );
         question.frames = frames;
-        let searched = explainer.past.scan(&question, explainer.limit, |event| {
-            self.judged = self.judged.max(event.time().min(examiner.now()));
-            if event.topic_escaped() == ALERT_TOPIC {
-                self.apply_alert(event, examiner);
-            } else if selection.prefixes.is_empty()
-                || exact.matches(event)
-                || selection.has_prefix(event)
-            {
-                self.objects.apply(event, false, examiner);
-            }
-            ControlFlow::Continue(())
-        })?;
+        let searched = explainer
+            .past
+            .scan_routinely(&question, explainer.limit, |event| {
+                self.judged = self.judged.max(event.time().min(examiner.now()));
+                if event.topic_escaped() == ALERT_TOPIC {
+                    self.apply_alert(event, examiner);
+                } else if selection.prefixes.is_empty()
+                    || exact.matches(event)
+                    || selection.has_prefix(event)
+                {
+                    self.objects.apply(event, false, examiner);
+                }
+                ControlFlow::Continue(())
+            })?;
         searched
             .is_complete
             .then_some(())

@@ -1,15 +1,18 @@
 //! The index of a segment that grows.
 
 use std::fs;
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use proptest::prelude::*;
+use tidings_encoding::EventView;
 use tidings_fixtures::rules as built_in;
 use tidings_timeline::{HistoryReader as _, SearchIndexSource as _};
 
 use super::examples::{event_json, frames};
 use super::memory_history::MemoryHistory;
 use super::{Indexed, compare_with_plain_scan, questions, search};
+use crate::Limit;
 
 /// An event of 20 KB with the word `word{number}`.
 fn large_event(number: usize) -> String {
@@ -119,11 +122,18 @@ proptest! {
 }
 
 #[test]
-fn only_a_question_about_many_frames_makes_the_indexer_hurry() {
-    let indexed = Indexed::new(MemoryHistory::default(), 100);
-    for hurries in [false, true] {
-        (0..600).for_each(|_| indexed.history.push(&[event_json("T", "a", "k", "{}")]));
-        indexed.find(&search("quokka"));
-        assert_eq!(indexed.indexes.had_question_within(Duration::MAX), hurries);
-    }
+fn routine_scan_does_not_make_the_indexer_hurry() {
+    let indexed = Indexed::with_rare_word();
+    let (question, mut found) = (search("quokka"), 0);
+    let count = |_: &EventView<'_>| {
+        found += 1;
+        ControlFlow::Continue(())
+    };
+    let past = &indexed.past;
+    past.scan_routinely(&question, &Limit::none(), count)
+        .unwrap();
+    assert_eq!(found, 1);
+    assert!(!indexed.indexes.had_question_within(Duration::MAX));
+    indexed.find(&question);
+    assert!(indexed.indexes.had_question_within(Duration::MAX));
 }
