@@ -1,7 +1,7 @@
 //! The change of one line.
 
+use ring::digest::{Digest, SHA256, digest};
 use serde::{Deserialize, Serialize};
-use sha2::{Digest as _, Sha256};
 use tidings_encoding::Index;
 
 /// How the text begins that stands in the place of erased bytes: `[erased:ID]`.
@@ -55,8 +55,15 @@ pub struct StateErasure {
 impl LineDigest {
     /// The digest of a line.
     pub fn of(line: &[u8]) -> LineDigest {
-        LineDigest(Sha256::digest(line).into())
+        LineDigest(digest_bytes(digest(&SHA256, line)))
     }
+}
+
+/// The bytes of a SHA-256 digest.
+pub(super) fn digest_bytes(digest: Digest) -> [u8; 32] {
+    let mut bytes = [0; 32];
+    bytes.copy_from_slice(digest.as_ref());
+    bytes
 }
 
 /// The text after the edits. `None` if they overlap, are out of order, or reach beyond its end.

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use sha2::{Digest as _, Sha256};
+use ring::digest::{Context, SHA256};
 use tidings_encoding::{DigestFilter, Index};
 use tidings_platform::Priority;
 
-use super::edit::LineDigest;
+use super::edit::{LineDigest, digest_bytes};
 use super::records::{ErasedSegment, Erasures, SegmentEdits};
 use crate::history_reader::{HistoryError, HistoryReader};
 use crate::state::StateView;
@@ -25,8 +25,8 @@ pub struct SegmentHasher {
     last: Index,
     edits: Arc<SegmentEdits>,
     priority: Priority,
-    lines: Sha256,
-    frames: Sha256,
+    lines: Context,
+    frames: Context,
 }
 
 impl SegmentHasher {
@@ -54,8 +54,8 @@ impl SegmentHasher {
             last,
             edits: Arc::new(edits),
             priority: Priority::Normal,
-            lines: Sha256::new(),
-            frames: Sha256::new(),
+            lines: Context::new(&SHA256),
+            frames: Context::new(&SHA256),
         }
     }
 
@@ -78,7 +78,7 @@ impl SegmentHasher {
                 Some((before, after)) if after == present => before,
                 Some(_) => UNEXPECTED_LINE,
             };
-            self.frames.update(counted.0);
+            self.frames.update(&counted.0);
             (start, self.next) = (newline + 1, self.next.next());
         }
         self.lines.update(&lines[..start]);
@@ -89,8 +89,8 @@ impl SegmentHasher {
         (self.next > self.last).then(|| ErasedSegment {
             first: self.first,
             last: self.last,
-            lines_digest: self.lines.clone().finalize().into(),
-            frames_digest: self.frames.clone().finalize().into(),
+            lines_digest: digest_bytes(self.lines.clone().finish()),
+            frames_digest: digest_bytes(self.frames.clone().finish()),
         })
     }
 
@@ -125,6 +125,7 @@ impl SegmentHasher {
 mod tests {
     use super::*;
     use crate::{Edit, ErasureId, FrameErasure};
+    use sha2::{Digest as _, Sha256};
 
     fn hash(parts: &[&str], edits: &SegmentEdits) -> ErasedSegment {
         let mut hasher = SegmentHasher::with_edits(Index(4), Index(6), edits.clone());
