@@ -171,12 +171,15 @@ fn release_name() -> Result<String> {
 #[test]
 fn linux_packages_run_on_a_clean_system() -> Result<()> {
     require_root()?;
-    let debootstrap = installed_program("/usr/sbin/debootstrap")?;
+    let mmdebstrap = installed_program("/usr/bin/mmdebstrap")?;
     installed_program("/usr/bin/rpm")?;
     let packages = real_packages()?;
     let root = tempfile::tempdir()?;
-    run(Command::new(debootstrap)
-        .args(["--variant=minbase", &release_name()?])
+    // With mounts of its own, it leaves none in the folder if it is killed.
+    run(Command::new("unshare")
+        .arg("--mount")
+        .arg(mmdebstrap)
+        .args(["--variant=essential", &release_name()?])
         .arg(root.path()))?;
     fs::create_dir(root.path().join("packages"))?;
     for package in fs::read_dir(packages.path())? {

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, bail, ensure};
 
 use crate::commands;
 use crate::instructions;
-use crate::side_steps::{Priority, SideSteps};
+use crate::side_steps::{COMMAND_LIMIT, Priority, SideSteps};
 use crate::simulation;
 use crate::steps::{Steps, is_ci};
 use crate::test_programs::TestProgram;
@@ -28,8 +28,8 @@ const SIMULATION_SEEDS: &str = "--seed 20 --seeds 130 --seconds 30";
 const CAUSES_SEEDS: &str = "--seeds 0..2 --brief --misses";
 /// How long a step of `cargo xtask test` may take, except the tests of the workspace.
 const TEST_STEP_LIMIT: Duration = Duration::from_secs(30 * 60);
-/// How long one test program may take. On two slow cores, the longest needs about five minutes.
-const TEST_PROGRAM_LIMIT: Duration = Duration::from_secs(15 * 60);
+/// How long one test program may take. On two slow cores, the longest needs about eight minutes.
+const TEST_PROGRAM_LIMIT: Duration = Duration::from_secs(20 * 60);
 /// The comparisons, each as short as it can be: that they work, not what they say.
 const BENCH_SMOKES: [(&str, &str); 11] = [
     ("bench, smoke", "--peers tidings"),
@@ -57,7 +57,6 @@ const PAGE: &str = "interop/page";
 /// These tests compile the program and the Rust client again, with the lowest priority. So they can take as long as all
 /// other tests together.
 const INSTALLING: &str = "interop/installing";
-const INSTALLING_LIMIT: Duration = Duration::from_secs(60 * 60);
 /// Seconds for each target of `cargo xtask fuzz` when no number is given.
 const FUZZ_SECONDS: u32 = 60;
 
@@ -115,7 +114,7 @@ fn built_tests(
         let (installing, programs): (Vec<_>, Vec<_>) =
             programs.into_iter().partition(|it| it.name == INSTALLING);
         let installations = SideSteps::start(scope, Priority::Normal, |steps| {
-            steps.test_programs("installations from git", installing, INSTALLING_LIMIT);
+            steps.test_programs("installations from git", installing, COMMAND_LIMIT);
         });
         let (page, others): (Vec<_>, _) = programs.into_iter().partition(|it| it.name == PAGE);
         steps.test_programs("tests", others, TEST_PROGRAM_LIMIT);

@@ -8,8 +8,9 @@ use std::time::Duration;
 use crate::commands::succeeds;
 use crate::steps::Steps;
 
-/// How long one of their commands may take. With the lowest priority, it can wait for all other steps.
-const COMMAND_LIMIT: Duration = Duration::from_secs(60 * 60);
+/// How long one of their commands may take. With the lowest priority, it can wait for all other steps, which take up to an
+/// hour on two slow cores.
+pub const COMMAND_LIMIT: Duration = Duration::from_secs(80 * 60);
 
 /// Which share of the processors the steps get.
 #[derive(Clone, Copy, PartialEq)]

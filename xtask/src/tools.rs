@@ -23,7 +23,7 @@ const PACKAGED: [(&str, &str, &str); 13] = [
     ("/usr/sbin/glusterd", "--version", "glusterfs-server"),
     ("/usr/sbin/nats-server", "--version", "nats-server"),
     ("/usr/bin/systemd-analyze", "--version", "systemd"),
-    ("/usr/sbin/debootstrap", "--version", "debootstrap"),
+    ("/usr/bin/mmdebstrap", "--version", "mmdebstrap"),
     ("/usr/sbin/nginx", "-v", "nginx"),
     ("/usr/bin/pkg-config", "--version", "pkg-config"),
     ("/usr/bin/rpm", "--version", "rpm"),
