@@ -14,9 +14,18 @@ use super::readme::Readme;
 use super::repository::{Repository, VERSION, root, run};
 use crate::sdk::script::Script;
 
-/// Runs in place of the compiler for our own crates, which then compile faster. It also gives their files other names
-/// than those of the workspace's build, which cargo would otherwise overwrite.
-const WRAPPER: &str = "#!/bin/sh\nexec \"$@\" -Copt-level=0\n";
+/// Runs in place of the compiler for our own crates, which then compile faster, and with the lowest priority. It also
+/// gives their files other names than those of the workspace's build, which cargo would otherwise overwrite. It notes the
+/// folder and the end of these names.
+const WRAPPER: &str = r#"#!/bin/sh
+for argument; do
+    case $previous in --out-dir) folder=$argument ;; esac
+    case $argument in extra-filename=*) suffix=${argument#*=} ;; esac
+    previous=$argument
+done
+[ -z "$suffix" ] || echo "$suffix $folder" >> "$0.outputs"
+exec nice -n 19 "$@" -Copt-level=0 -Cdebug-assertions=off
+"#;
 
 /// A repository and the commands of a user who installs from it.
 struct Installation {
@@ -31,6 +40,7 @@ impl Installation {
         let workspace = Workspace::find()?;
         let folder = workspace.target("installing").join(name);
         if folder.exists() {
+            remove_outputs(&folder.join("wrapper.outputs"))?;
             fs::remove_dir_all(&folder)?;
         }
         let repository = Repository::create(&folder.join("tidings"))?;
@@ -43,12 +53,12 @@ impl Installation {
         })
     }
 
-    /// Runs commands in the user's folder, with the lowest priority. Cargo puts what it builds into `target` there.
+    /// Runs commands in the user's folder. Cargo puts what it builds into `target` there.
+    ///
+    /// Cargo must not fetch with a low priority: it holds a lock meanwhile, for which other tests would wait for minutes.
     fn run(&self, home: &Path, commands: &str) -> Result<String> {
-        let mut shell = Command::new("nice");
-        shell
-            .args(["-n", "19", "sh", "-ec", commands])
-            .current_dir(home);
+        let mut shell = Command::new("sh");
+        shell.args(["-ec", commands]).current_dir(home);
         // These are the variables that would make cargo compile the libraries again.
         for (removed, _) in self.workspace.cargo([""]).get_envs() {
             shell.env_remove(removed);
@@ -60,6 +70,20 @@ impl Installation {
             .env("CARGO_INCREMENTAL", "0")
             .env("RUSTC_WORKSPACE_WRAPPER", self.folder.join("wrapper")))
     }
+}
+
+/// Removes what an earlier run has compiled. `cargo install --git` would use those files for any other commit too.
+fn remove_outputs(list: &Path) -> Result<()> {
+    let list = fs::read_to_string(list).unwrap_or_default();
+    for (suffix, folder) in list.lines().filter_map(|it| it.split_once(' ')) {
+        for file in fs::read_dir(folder).into_iter().flatten() {
+            let file = file?;
+            if file.file_name().to_string_lossy().contains(suffix) && file.path().is_file() {
+                fs::remove_file(file.path())?;
+            }
+        }
+    }
+    Ok(())
 }
 
 #[test]
@@ -119,10 +143,8 @@ fn rust_library_is_installed_with_cargo() -> Result<()> {
     )?;
     fs::write(project.join("src/main.rs"), &readme.program)?;
     // `cargo run` would run the program with the lowest priority too.
-    installation.run(
-        &project,
-        &readme.commands.replace("cargo run", "cargo build"),
-    )?;
+    let build = "cargo fetch --target host-tuple\nnice -n 19 cargo build";
+    installation.run(&project, &readme.commands.replace("cargo run", build))?;
     readme.check_output(&mut Command::new(project.join("target/debug/first")))
 }
 
