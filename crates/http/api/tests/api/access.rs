@@ -10,7 +10,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Value, json};
 use tidings_api::Token;
 
-use crate::support::{Connection, Server, eventually};
+use crate::support::{Connection, Server, TIMEOUT, eventually};
 
 /// The agents' own token, which permits everything.
 pub const OWN: &str = "the agents' token";
@@ -321,8 +321,19 @@ fn policies_for(needs: Needs) -> (Value, Value) {
     (only, others)
 }
 
-/// Returns the status of a response; 0 if it takes long. Does not read the body, which can be an endless stream.
+/// Returns the status of a response. Does not read the body, which can be an endless stream.
 async fn status(server: &Server, method: &str, path: &str, token: Option<&str>) -> u16 {
+    status_within(TIMEOUT, server, method, path, token).await
+}
+
+/// Like [`status`], but returns 0 if the response takes longer than `limit`.
+async fn status_within(
+    limit: Duration,
+    server: &Server,
+    method: &str,
+    path: &str,
+    token: Option<&str>,
+) -> u16 {
     let target = path.replace("{index}", "1").replace("{id}", "1");
     let target = target.replace(['{', '}'], "");
     // Repeated wrong tokens from one address are answered slowly.
@@ -340,8 +351,7 @@ async fn status(server: &Server, method: &str, path: &str, token: Option<&str>) 
     if length.is_some() {
         connection.send(b"{}").await;
     }
-    // Rejections are quick. Some requests wait for something that never happens here.
-    let head = tokio::time::timeout(Duration::from_secs(2), connection.head()).await;
+    let head = tokio::time::timeout(limit, connection.head()).await;
     head.map_or(0, |head| head.status)
 }
 
@@ -370,6 +380,11 @@ async fn every_route_requires_its_permission() {
     let request = json!({ "Policies": ["management"], "Ttl": "1ms" });
     let expired = send(&server, OWN, "POST", "/v1/tokens", &request).await;
     let expired = expired["Secret"].as_str().unwrap().to_owned();
+    // Some permitted requests wait for something that never happens here.
+    let limit = |is_permitted: bool| match is_permitted {
+        true => Duration::from_secs(2),
+        false => TIMEOUT,
+    };
     let mut tokens: Vec<(Needs, String, String)> = Vec::new();
     for (method, path, needs) in ROUTES {
         if !tokens.iter().any(|(known, ..)| known == needs) {
@@ -386,23 +401,23 @@ async fn every_route_requires_its_permission() {
             ("a revoked token", Some(&*revoked)),
             ("an expired token", Some(&*expired)),
         ] {
-            let status = status(&server, method, path, token).await;
+            let status = status_within(limit(is_open), &server, method, path, token).await;
             assert_eq!(
                 status != 403,
                 is_open,
                 "{method} {path} with {name}: {status}"
             );
         }
-        let without = status(&server, method, path, Some(others)).await;
         // The other rights include that of relays, which apply these settings.
         let is_for_relays = (*method, *path) == ("get", "/v1/gluster/settings");
         let is_enough = matches!(needs, Nothing | AnyToken) || is_for_relays;
+        let without = status_within(limit(is_enough), &server, method, path, Some(others)).await;
         assert_eq!(
             without != 403,
             is_enough,
             "{method} {path} without {needs:?}: {without}"
         );
-        let with = status(&server, method, path, Some(only)).await;
+        let with = status_within(limit(true), &server, method, path, Some(only)).await;
         assert_ne!(with, 403, "{method} {path} with {needs:?}");
     }
 }
@@ -664,6 +679,26 @@ async fn webhooks_of_other_teams_are_hidden() {
     );
 }
 
+/// Opens a stream with a token that expires soon. If the machine is so slow that the token expires first, tries again
+/// with a longer TTL.
+pub(crate) async fn follow_with_expiring_token(
+    server: &Server,
+    mut create: impl AsyncFnMut(Duration) -> String,
+) -> Connection {
+    for ttl_ms in [500, 3_000, 20_000] {
+        let token = create(Duration::from_millis(ttl_ms)).await;
+        let mut stream = Connection::connect(server.addr).await;
+        let headers = [("x-nomad-token", token.as_str())];
+        stream
+            .send_head("GET", "/v1/event/stream?from=now&topic=Job", &headers, None)
+            .await;
+        if stream.head().await.status == 200 {
+            return stream;
+        }
+    }
+    panic!("no token was accepted");
+}
+
 #[tokio::test]
 async fn revoked_and_expired_tokens_lose_their_streams() {
     let server = guarded_server().await;
@@ -671,12 +706,14 @@ async fn revoked_and_expired_tokens_lose_their_streams() {
     let (accessor, secret) = create_token(&server, &policy).await;
     let (_, other) = create_token(&server, &policy).await;
     send(&server, OWN, "PUT", "/v1/policies/reader", &policy).await;
-    let request = json!({ "Policies": ["reader"], "Ttl": "300ms" });
-    let expiring = send(&server, OWN, "POST", "/v1/tokens", &request).await;
-    let expiring = expiring["Secret"].as_str().unwrap();
-    let target = "/v1/event/stream?heartbeat=30s";
+    let mut expired = follow_with_expiring_token(&server, async |ttl: Duration| {
+        let request = json!({ "Policies": ["reader"], "Ttl": format!("{}ms", ttl.as_millis()) });
+        let token = send(&server, OWN, "POST", "/v1/tokens", &request).await;
+        token["Secret"].as_str().unwrap().to_owned()
+    })
+    .await;
+    let target = "/v1/event/stream";
     let mut revoked = server.follow(target, &[("x-nomad-token", &secret)]).await;
-    let mut expired = server.follow(target, &[("x-nomad-token", expiring)]).await;
     let mut kept = server.follow(target, &[("x-nomad-token", &other)]).await;
     let target = format!("/v1/tokens/{accessor}");
     assert_eq!(

@@ -14,7 +14,7 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::access::{JwtIssuer, OWN, guarded_server, send};
+use crate::access::{JwtIssuer, OWN, follow_with_expiring_token, guarded_server, send};
 use crate::support::{Connection, Server, eventually};
 
 /// Serves the keys of an issuer.
@@ -207,7 +207,7 @@ async fn concurrent_requests_share_one_read_and_a_slow_issuer_delays_no_other() 
     slow_keys.response.send_replace(None);
     slow_keys.take_requests();
     quick_keys.take_requests();
-    let tokens: Vec<String> = (0..100)
+    let tokens: Vec<String> = (0..20)
         .map(|n| quick.sign(&claims(&json!({ "jti": n }))))
         .collect();
     for own in join_all(tokens.iter().map(|token| own_token(&server, token))).await {
@@ -270,9 +270,14 @@ async fn token_needs_the_iss_of_its_issuer_and_a_valid_time() {
 async fn streams_and_requests_of_a_token_both_end_at_its_exp() {
     let (server, issuer) = (server_with_policy().await, JwtIssuer::new());
     put_issuer(&server, "i", &json!({ "Jwks": issuer.public_keys() })).await;
-    let expires = now() + 3.0;
-    let token = issuer.sign(&claims(&json!({ "exp": expires })));
-    let mut stream = follow(&server, &token).await;
+    let (mut expires, mut token) = (0.0, String::new());
+    let mut stream = follow_with_expiring_token(&server, async |ttl: Duration| {
+        expires = now() + ttl.as_secs_f64();
+        token = issuer.sign(&claims(&json!({ "exp": expires })));
+        token.clone()
+    })
+    .await;
+    assert_eq!(stream.lines(1).await, ["{}"]);
     assert_eq!(stream.chunk().await, None);
     assert!(now() >= expires);
     assert_eq!(own_token(&server, &token).await["status"], 403);

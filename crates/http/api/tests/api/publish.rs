@@ -201,11 +201,7 @@ async fn invalid_publishes_are_rejected_with_their_reason() {
 
 #[tokio::test]
 async fn chunked_body_has_size_and_pause_limits() {
-    let server = Server::with(|config| {
-        config.publish.body_bytes = 10_000;
-        config.publish.body_pause = Duration::from_millis(50);
-    })
-    .await;
+    let server = Server::with(|config| config.publish.body_bytes = 10_000).await;
     let chunked = ("transfer-encoding", "chunked");
     let mut connection = Connection::connect(server.addr).await;
     connection
@@ -216,6 +212,7 @@ async fn chunked_body_has_size_and_pause_limits() {
     }
     assert_eq!(connection.response().await.status, 413);
 
+    let server = Server::with(|config| config.publish.body_pause = Duration::from_millis(50)).await;
     let mut connection = Connection::connect(server.addr).await;
     connection
         .send_head("POST", "/v1/events", &[JSON, chunked], None)

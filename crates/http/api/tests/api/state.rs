@@ -283,8 +283,8 @@ async fn blocking_query_wakes_only_for_its_topic() {
         put(&server, "/v1/state/Volume/b", "{\"v\":2}").await;
     };
     let (list, entry, ()) = tokio::join!(
-        server.get("/v1/state/Volume?index=2&wait=10s"),
-        server.get("/v1/state/Volume/b?index=2&wait=10s"),
+        server.get("/v1/state/Volume?index=2&wait=100s"),
+        server.get("/v1/state/Volume/b?index=2&wait=100s"),
         async {
             // A query with index 0 does not wait.
             assert_eq!(server.get("/v1/state/Volume/a?index=0").await.status, 200);
@@ -300,7 +300,7 @@ async fn blocking_query_wakes_only_for_its_topic() {
     // The entries have changed since, so this query does not wait.
     assert_eq!(
         server
-            .get("/v1/state/Volume?index=5&wait=10s")
+            .get("/v1/state/Volume?index=5&wait=100s")
             .await
             .header("x-nomad-index"),
         Some("6")

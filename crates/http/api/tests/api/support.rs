@@ -17,8 +17,8 @@ use tokio::time::timeout;
 use crate::described_api::{Answer, DescribedApi};
 use crate::memory_timeline::MemoryTimeline;
 
-/// Time limit of each wait. Reaching it fails the test.
-pub const TIMEOUT: Duration = Duration::from_secs(10);
+/// Time limit of each wait. Only a hang reaches it, which fails the test.
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 static DESCRIBED_API: LazyLock<DescribedApi> = LazyLock::new(|| DescribedApi::new(openapi()));
 
@@ -80,6 +80,8 @@ impl Server {
             ..ApiConfig::default()
         };
         config.http.host_names = vec![String::from("tidings.test")];
+        // A heartbeat must not end a wait that would otherwise reach `TIMEOUT`.
+        config.stream.heartbeat = 10 * TIMEOUT;
         configure(&mut config);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();

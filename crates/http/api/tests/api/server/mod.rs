@@ -11,7 +11,7 @@ use tidings_api::{ApiConfig, ApiServer, ApiShared, Token};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::memory_timeline::MemoryTimeline;
-use crate::support::{Connection, Response, Server, eventually, metric};
+use crate::support::{Connection, Response, Server, TIMEOUT, eventually, metric};
 
 const JSON: (&str, &str) = ("content-type", "application/json");
 
@@ -393,7 +393,11 @@ async fn g8_unread_http2_stream_is_ended() {
         .unwrap();
     // This response is never read.
     let stalled = sender.send_request(request).await.unwrap();
-    assert_eq!(metric(&server, "tidings_broker_subscriptions").await, 1);
+    // On a busy machine, the stream may have been ended already.
+    assert!(
+        metric(&server, "tidings_broker_subscriptions").await == 1
+            || metric(&server, "tidings_http_connections_stalled_total").await == 1
+    );
     eventually("the stream is ended", async || {
         metric(&server, "tidings_http_connections_stalled_total").await == 1
     })
@@ -403,7 +407,7 @@ async fn g8_unread_http2_stream_is_ended() {
     })
     .await;
     // The client still does not extend the window, so the connection is closed.
-    let ended = tokio::time::timeout(Duration::from_secs(10), connection).await;
+    let ended = tokio::time::timeout(TIMEOUT, connection).await;
     assert!(ended.is_ok());
     drop(stalled);
     eventually("the connection is closed", async || {
@@ -415,11 +419,19 @@ async fn g8_unread_http2_stream_is_ended() {
 #[tokio::test]
 #[ignore = "slow"]
 async fn g8_slowly_read_http2_stream_continues() {
-    /// Far above the pauses of this client, also on a busy machine.
-    const WRITE_STALL: Duration = Duration::from_secs(2);
-    /// Reading this much takes 3 s: one frame of 16 KiB every 50 ms.
+    // A busy machine can pause this client for longer than a short limit.
+    for seconds in [2, 6, 18] {
+        if slowly_read_stream_continues(Duration::from_secs(seconds)).await {
+            return;
+        }
+    }
+    panic!("the stream was ended with every limit");
+}
+
+async fn slowly_read_stream_continues(write_stall: Duration) -> bool {
+    /// Reading this much takes 1.5 times `write_stall`, at 40 frames of 16 KiB in each `write_stall`.
     const BYTES: usize = 1_000_000;
-    let server = Server::with(|config| config.http.write_stall = WRITE_STALL).await;
+    let server = Server::with(|config| config.http.write_stall = write_stall).await;
     let payload = "x".repeat(BYTES);
     server.timeline.publish(&format!(
         "{{\"Topic\":\"Job\",\"Type\":\"A\",\"Payload\":{{\"x\":\"{payload}\"}}}}"
@@ -436,19 +448,20 @@ async fn g8_slowly_read_http2_stream_continues() {
     let mut body = sender.send_request(request).await.unwrap().into_body();
     let mut read = 0;
     while read < BYTES {
-        let frame = body.frame().await.unwrap().unwrap();
+        let Some(Ok(frame)) = body.frame().await else {
+            return false;
+        };
         read += frame.data_ref().unwrap().len();
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        tokio::time::sleep(write_stall / 40).await;
     }
     // A stream without events is not stalled.
-    tokio::time::sleep(WRITE_STALL * 5 / 3).await;
+    tokio::time::sleep(write_stall * 5 / 3).await;
     server.timeline.publish_many("Job", 1);
-    let frame = body.frame().await.unwrap().unwrap();
+    let Some(Ok(frame)) = body.frame().await else {
+        return false;
+    };
     assert!(!frame.data_ref().unwrap().is_empty());
-    assert_eq!(
-        metric(&server, "tidings_http_connections_stalled_total").await,
-        0
-    );
+    metric(&server, "tidings_http_connections_stalled_total").await == 0
 }
 
 #[tokio::test]

@@ -159,7 +159,7 @@ async fn heartbeats_come_immediately_and_regardless_of_traffic() {
         }
     });
     let (mut beats, mut frames) = (0, 0);
-    while beats < 3 {
+    while beats < 3 || frames < 3 {
         let chunk = connection.chunk().await.unwrap();
         for line in std::str::from_utf8(&chunk).unwrap().lines() {
             if line == "{}" {
@@ -169,7 +169,6 @@ async fn heartbeats_come_immediately_and_regardless_of_traffic() {
             }
         }
     }
-    assert!(frames >= 3, "{frames}");
     traffic.abort();
 }
 
@@ -573,7 +572,7 @@ async fn damaged_history_cuts_the_stream_and_is_counted() {
 async fn stalled_subscriber_is_disconnected_without_affecting_others() {
     let server = Server::with(|config| {
         // Far above the pauses of the subscriber that reads, also on a busy machine.
-        config.http.write_stall = Duration::from_secs(2);
+        config.http.write_stall = Duration::from_secs(10);
         config.stream.heartbeat = LONG;
     })
     .await;

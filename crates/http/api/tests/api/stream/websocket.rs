@@ -274,10 +274,16 @@ async fn progress_follows_frames_that_already_wait() {
     let mut socket = connect(&server, "?from=now&topic=None&progress=true").await;
     assert_eq!(texts(&mut socket, 1).await[0]["Index"], 0);
     server.timeline.publish_many("Job", 5);
-    // The first heartbeat may have been sent before the events.
-    let beats = texts(&mut socket, 2).await;
-    assert!(beats[0]["Index"] == 0 || beats[0]["Index"] == 5);
-    assert_eq!(beats[1]["Index"], 5);
+    // Some heartbeats may have been sent before the events.
+    let first_change = async {
+        loop {
+            let index = texts(&mut socket, 1).await[0]["Index"].clone();
+            if index != 0 {
+                return index;
+            }
+        }
+    };
+    assert_eq!(timeout(TIMEOUT, first_change).await.unwrap(), 5);
 }
 
 #[tokio::test]
