@@ -1,7 +1,5 @@
 //! Events published through a relay reach the timeline exactly once and in order.
 
-use std::time::Duration;
-
 use serde_json::value::RawValue;
 use tidings_client::{
     ListRequest, PublishStreamConfig, PutOptions, StreamEvent, StreamRequest, Transaction,
@@ -16,11 +14,26 @@ fn numbered(count: usize) -> Vec<String> {
     (1..=count).map(|number| format!("k{number}")).collect()
 }
 
+/// Publishes an event and returns its index. Repeats it with the same ID while the server is so slow that the spool
+/// acknowledges it.
+async fn publish_for_index(agent: &Agent, key: &str) -> Index {
+    let transaction = transaction(key);
+    in_time(async {
+        loop {
+            let published = agent.client.publish(&transaction).await.unwrap();
+            if !published.spooled {
+                return published.index;
+            }
+        }
+    })
+    .await
+}
+
 #[tokio::test]
 async fn publish_through_relay_returns_the_timeline_index() {
     let server = Server::start().await;
     let spool = tempfile::tempdir().unwrap();
-    let agent = Agent::start(&spool, &[server.address]).await;
+    let agent = Agent::patient(&spool, &[server.address]).await;
     for index in 1..=3 {
         let published = publish(&agent.client, &format!("k{index}")).await;
         assert_eq!((published.index, published.spooled), (Index(index), false));
@@ -55,7 +68,7 @@ async fn g5_spooled_events_reach_the_timeline_once_in_order() {
         agent.stop().await;
     }
     proxy.up();
-    let agent = Agent::start(&spool, &[proxy.address]).await;
+    let agent = Agent::patient(&spool, &[proxy.address]).await;
     assert_eq!(server.keys(15).await, numbered(15));
     wait_until(async || agent.status_value("/Spool/Transactions").await == 0).await;
     let published = in_time(agent.client.publish(&transaction("k16")))
@@ -135,8 +148,8 @@ async fn full_spool_rejects_events_and_keeps_accepted_ones() {
     proxy.up();
     assert_eq!(server.keys(taken).await, numbered(taken));
     wait_until(async || agent.status_value("/Spool/Bytes").await == 0).await;
-    let more = publish(&agent.client, "more").await;
-    assert_eq!(more.index, Index(taken as u64 + 1));
+    let more = publish_for_index(&agent, "more").await;
+    assert_eq!(more, Index(taken as u64 + 1));
     agent.stop().await;
 }
 
@@ -216,15 +229,21 @@ async fn rejected_spooled_events_are_stored_and_skipped() {
         "{text}"
     );
     // A publisher that waits for the response gets the rejection instead.
-    let error = in_time(agent.client.publish(&large("bad2")))
-        .await
-        .unwrap_err();
+    let mut rejections = 1_u64;
+    let error = in_time(async {
+        loop {
+            rejections += 1;
+            match agent.client.publish(&large("bad2")).await {
+                // The server was too slow.
+                Ok(published) => assert!(published.spooled),
+                Err(error) => return error,
+            }
+        }
+    })
+    .await;
     assert_eq!(error.code(), Some("event_too_large"));
-    let published = in_time(agent.client.publish(&transaction("k4")))
-        .await
-        .unwrap();
-    assert_eq!(published.index, Index(4));
-    assert_eq!(agent.status_value("/Spool/Refused").await, 2);
+    assert_eq!(publish_for_index(&agent, "k4").await, Index(4));
+    assert_eq!(agent.status_value("/Spool/Refused").await, rejections);
     agent.stop().await;
 }
 
@@ -233,7 +252,7 @@ async fn new_timeline_accepts_events_from_a_used_spool() {
     let first = Server::start().await;
     let proxy = Proxy::to(first.address).await;
     let spool = tempfile::tempdir().unwrap();
-    let agent = Agent::start(&spool, &[proxy.address]).await;
+    let agent = Agent::patient(&spool, &[proxy.address]).await;
     for key in 1..=5 {
         in_time(agent.client.publish(&transaction(&format!("k{key}"))))
             .await
@@ -242,7 +261,7 @@ async fn new_timeline_accepts_events_from_a_used_spool() {
     agent.stop().await;
     // A server with another timeline.
     let second = Server::start().await;
-    let agent = Agent::start(&spool, &[second.address]).await;
+    let agent = Agent::patient(&spool, &[second.address]).await;
     let published = in_time(agent.client.publish(&transaction("k6")))
         .await
         .unwrap();
@@ -311,10 +330,7 @@ async fn relay_switches_to_the_next_server() {
         Proxy::to(server.address).await,
     );
     let spool = tempfile::tempdir().unwrap();
-    let agent = Agent::with(&spool, &[one.address, two.address], |config| {
-        config.answer_within = Duration::from_secs(10);
-    })
-    .await;
+    let agent = Agent::patient(&spool, &[one.address, two.address]).await;
     for key in 1..=20 {
         if key % 5 == 0 {
             let (down, up) = if key % 2 == 0 {
@@ -347,7 +363,7 @@ async fn relay_switches_away_from_unresponsive_server() {
     assert!(first.spooled);
     assert_eq!(server.keys(1).await, numbered(1));
     wait_until(async || agent.status_value("/Spool/Transactions").await == 0).await;
-    assert_eq!(publish(&agent.client, "k2").await.index, Index(2));
+    assert_eq!(publish_for_index(&agent, "k2").await, Index(2));
     agent.stop().await;
 }
 

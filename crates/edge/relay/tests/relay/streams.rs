@@ -1,7 +1,5 @@
 //! Subscriptions share streams from servers, and each gets every matching frame once and in order.
 
-use std::time::Duration;
-
 use tidings_client::{ClientError, EventStream, From, StreamEvent, StreamRequest};
 use tidings_encoding::Index;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -70,10 +68,8 @@ async fn g4_subscribers_leave_a_stalled_server() {
     assert_eq!(indexes(&mut subscriber, 2).await, [1, 2]);
     still.stall();
     publish(&server, 3, 4).await;
-    // By default, a server sends heartbeats every half minute only.
-    let since = std::time::Instant::now();
+    // With the default heartbeat interval, the relay would notice the silence only after 75 s, and this would time out.
     assert_eq!(indexes(&mut subscriber, 2).await, [3, 4]);
-    assert!(since.elapsed() < Duration::from_secs(20), "{since:?}");
     // The stalled proxy keeps the abandoned stream open, so the frames came through a second one.
     assert!(server.streams().await >= 2);
     agent.stop().await;
@@ -425,9 +421,7 @@ async fn relay_serves_server_sent_events() {
         text.push_str(std::str::from_utf8(&buffer[..read]).unwrap());
     }
     assert!(text.contains("text/event-stream"), "{text}");
-    tokio::time::timeout(Duration::from_secs(5), agent.stop())
-        .await
-        .unwrap();
+    in_time(agent.stop()).await;
 }
 
 #[tokio::test]

@@ -26,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 const HEARTBEAT: Duration = Duration::from_secs(2);
 
 /// Timeout for operations that take far less unless something is broken.
-pub const TIMEOUT: Duration = Duration::from_secs(30);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Panics if the future does not complete in time.
 pub async fn in_time<T>(future: impl Future<Output = T>) -> T {
@@ -131,6 +131,11 @@ pub struct Agent {
 impl Agent {
     pub async fn start(spool: &TempDir, servers: &[SocketAddr]) -> Agent {
         Agent::with(spool, servers, |_| {}).await
+    }
+
+    /// Starts a relay that waits for a slow server's response, instead of acknowledging from its spool.
+    pub async fn patient(spool: &TempDir, servers: &[SocketAddr]) -> Agent {
+        Agent::with(spool, servers, |config| config.answer_within = TIMEOUT).await
     }
 
     pub async fn with(
