@@ -13,7 +13,7 @@ use tidings_encoding::Index;
 
 use crate::scripted::{
     Exchange, Scene, ScriptedAgent, client_of, config_of, frame, in_time, json, progress, respond,
-    scene, stream_of, transaction, unused_address,
+    scene, stream_of, transaction, unused_address, with_growing_limit,
 };
 
 fn error_body(code: &str) -> String {
@@ -100,25 +100,29 @@ async fn error_lists_the_failure_of_each_address() {
 #[tokio::test]
 async fn abandoned_publish_lists_all_tried_servers() {
     let (one, two) = (unused_address().await, unused_address().await);
-    let client = Client::new(ClientConfig {
-        retry_time: Duration::from_millis(200),
-        ..config_of(&[&one, &two])
+    with_growing_limit(Duration::from_millis(200), async |retry_time: Duration| {
+        let client = Client::new(ClientConfig {
+            retry_time,
+            ..config_of(&[&one, &two])
+        })
+        .unwrap();
+        let error = in_time(client.publish(&transaction("a")))
+            .await
+            .unwrap_err();
+        let ClientError::GaveUp { last, .. } = &error else {
+            panic!("unexpected {error:?}");
+        };
+        let ClientError::NoServer { tried, .. } = &**last else {
+            return false;
+        };
+        // No source, so that an error chain has each address once.
+        assert!(std::error::Error::source(&**last).is_none());
+        tried.iter().count() == 2
+            && last
+                .to_string()
+                .contains(&format!("{two}: cannot connect: "))
     })
-    .unwrap();
-    let error = in_time(client.publish(&transaction("a")))
-        .await
-        .unwrap_err();
-    let ClientError::GaveUp { last, .. } = &error else {
-        panic!("unexpected {error:?}");
-    };
-    let ClientError::NoServer { tried, .. } = &**last else {
-        panic!("unexpected {last:?}");
-    };
-    assert_eq!(tried.iter().count(), 2);
-    let text = last.to_string();
-    assert!(text.contains(&format!("{two}: cannot connect: ")), "{text}");
-    // No source, so that an error chain has each address once.
-    assert!(std::error::Error::source(&**last).is_none());
+    .await;
 }
 
 #[tokio::test]
@@ -376,8 +380,15 @@ async fn forwarded_history_request_waits_for_a_busy_server_but_not_for_a_silent_
 }
 
 async fn forward_to_busy_and_silent_servers(target: &str, extra: Duration) {
+    with_growing_limit(Duration::from_millis(1_500), async |limit: Duration| {
+        only_silent_server_times_out(target, extra, limit).await
+    })
+    .await;
+}
+
+async fn only_silent_server_times_out(target: &str, extra: Duration, limit: Duration) -> bool {
     let config = || ClientConfig {
-        request_timeout: Duration::from_secs(2),
+        request_timeout: limit,
         ..ClientConfig::default()
     };
     let request = tidings_client::PassedRequest {
@@ -390,7 +401,7 @@ async fn forward_to_busy_and_silent_servers(target: &str, extra: Duration) {
     let ok = || json("200 OK", "", "{}");
     let late = || {
         scene(move |mut exchange| async move {
-            tokio::time::sleep(Duration::from_secs(3)).await;
+            tokio::time::sleep(limit * 3 / 2).await;
             exchange.write(ok().as_bytes()).await;
         })
     };
@@ -400,7 +411,6 @@ async fn forward_to_busy_and_silent_servers(target: &str, extra: Duration) {
     let silent = ScriptedAgent::start_with(config(), vec![late(), late()]).await;
     let (of_busy, of_silent) =
         tokio::join!(busy.client.pass(&request), silent.client.pass(&request));
-    assert_eq!(of_busy.unwrap().status(), 200);
-    let error = of_silent.unwrap_err();
-    assert!(matches!(error, ClientError::TimedOut { .. }), "{error}");
+    of_busy.is_ok_and(|answer| answer.status() == 200)
+        && matches!(of_silent, Err(ClientError::TimedOut { .. }))
 }

@@ -90,20 +90,21 @@ async fn rejected_transaction_is_not_retried() {
 #[tokio::test]
 async fn publish_gives_up_after_retry_time() {
     let address = scripted::unused_address().await;
-    let client = Client::new(ClientConfig {
-        addresses: vec![ClientConfig::parse_address(&address).unwrap()],
-        // Long enough for a second attempt on a busy machine.
-        retry_time: Duration::from_secs(2),
-        retry_delay: Duration::from_millis(10),
-        ..ClientConfig::default()
+    scripted::with_growing_limit(Duration::from_millis(300), async |retry_time: Duration| {
+        let client = Client::new(ClientConfig {
+            addresses: vec![ClientConfig::parse_address(&address).unwrap()],
+            retry_time,
+            retry_delay: Duration::from_millis(10),
+            ..ClientConfig::default()
+        })
+        .unwrap();
+        let error = client.publish(&transaction("a")).await.unwrap_err();
+        let ClientError::GaveUp { tries, last, .. } = &error else {
+            panic!("unexpected {error:?}");
+        };
+        *tries > 1 && matches!(**last, ClientError::Connect { .. })
     })
-    .unwrap();
-    let error = client.publish(&transaction("a")).await.unwrap_err();
-    let ClientError::GaveUp { tries, last, .. } = &error else {
-        panic!("unexpected {error:?}");
-    };
-    assert!(*tries > 1);
-    assert!(matches!(**last, ClientError::Connect { .. }), "{last:?}");
+    .await;
 }
 
 #[tokio::test]

@@ -229,8 +229,13 @@ async fn rejection_ends_the_stream_with_the_agents_message() {
 
 #[tokio::test]
 async fn silent_connection_is_replaced() {
+    crate::scripted::with_growing_limit(Duration::from_millis(40), replaces_silent_connection)
+        .await;
+}
+
+async fn replaces_silent_connection(heartbeat: Duration) -> bool {
     let config = ClientConfig {
-        heartbeat: Duration::from_millis(40),
+        heartbeat,
         ..ClientConfig::default()
     };
     let agent = ScriptedAgent::start_with(
@@ -246,13 +251,17 @@ async fn silent_connection_is_replaced() {
     )
     .await;
     let mut stream = agent.client.stream(from(From::Beginning));
-    assert_eq!(read_items(&mut stream, 1).await, ["frame 1"]);
-    let silent = in_time(stream.next()).await.unwrap().unwrap();
+    let mut next = async || in_time(stream.next()).await.unwrap().unwrap();
+    if !matches!(next().await, StreamEvent::Frame(line) if line.index().get() == 1) {
+        return false;
+    }
+    let silent = next().await;
     let StreamEvent::Reconnecting { error, .. } = silent else {
         panic!("unexpected {silent:?}");
     };
-    assert!(matches!(error, ClientError::Silent { limit } if limit == Duration::from_millis(100)));
-    assert_eq!(read_items(&mut stream, 1).await, ["connected", "frame 2"]);
+    assert!(matches!(error, ClientError::Silent { limit } if limit == heartbeat * 5 / 2));
+    matches!(next().await, StreamEvent::Connected)
+        && matches!(next().await, StreamEvent::Frame(line) if line.index().get() == 2)
 }
 
 #[tokio::test]

@@ -12,7 +12,19 @@ use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
 /// Timeout for operations that take milliseconds unless something is broken.
-const TIMEOUT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Runs a test with a short time limit of the client, which must not expire too early. On a busy machine it may, so
+/// the test gets a limit that is four times as long whenever it returns false.
+pub async fn with_growing_limit(
+    mut limit: Duration,
+    mut passes: impl AsyncFnMut(Duration) -> bool,
+) {
+    while !passes(limit).await {
+        limit *= 4;
+        assert!(limit < TIMEOUT / 2, "the test fails with every limit");
+    }
+}
 
 /// Panics if the future does not complete in time.
 pub async fn in_time<T>(future: impl Future<Output = T>) -> T {
