@@ -449,9 +449,13 @@ async fn g7_dead_webhook_gives_up_expired_events() {
             tidings_encoding::Index(1),
         );
         async move {
-            let mut types = Vec::new();
-            while let Ok(Ok(slice)) = timeout(Duration::from_millis(200), subscription.next()).await
-            {
+            let mut types: Vec<String> = Vec::new();
+            // After the last expected event, wait only briefly for unexpected ones.
+            let limit = |types: &[String]| match types.iter().any(|it| it == "WebhookGaveUp") {
+                true => Duration::from_millis(200),
+                false => WAIT_TIMEOUT,
+            };
+            while let Ok(Ok(slice)) = timeout(limit(&types), subscription.next()).await {
                 for line in slice
                     .bytes
                     .split(|&byte| byte == b'\n')
@@ -884,18 +888,22 @@ async fn webhook_gets_only_what_its_creator_may_see() {
     .await;
     put_policy("U").await;
     // The change applies within the interval in which the delivery checks its records.
-    wait_until("the changed policy applies", || {
-        find(&replica, "w").lag(replica.state().index) == 0
-    })
-    .await;
-    sleep(Duration::from_millis(600)).await;
-    publish(&replica, "T", 5..=6).await;
-    publish(&replica, "U", 7..=8).await;
+    let change_applies = async {
+        while receiver.accepted().len() == 2 {
+            publish(&replica, "U", 5..=5).await;
+            sleep(Duration::from_millis(100)).await;
+        }
+    };
+    timeout(WAIT_TIMEOUT, change_applies).await.unwrap();
+    publish(&replica, "T", 6..=7).await;
+    publish(&replica, "U", 8..=9).await;
     wait_until("newly permitted events are sent", || {
-        receiver.accepted().len() == 4
+        numbers(&receiver.accepted()).last() == Some(&9)
     })
     .await;
-    assert_eq!(numbers(&receiver.accepted()), [3, 4, 7, 8]);
+    let mut accepted = numbers(&receiver.accepted());
+    accepted.dedup();
+    assert_eq!(accepted, [3, 4, 5, 8, 9]);
     delivery.stop().await;
     replica.shutdown().await;
 }

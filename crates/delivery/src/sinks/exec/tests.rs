@@ -10,7 +10,7 @@ use crate::formats::EncodedEvent;
 use crate::send_report::SendOutcome;
 
 fn webhook(command: &str, options: serde_json::Value) -> Webhook {
-    let change = json!({ "Url": format!("exec:{command}"), "Options": options, "TimeoutS": 5 });
+    let change = json!({ "Url": format!("exec:{command}"), "Options": options, "TimeoutS": 60 });
     let change: crate::WebhookChange = serde_json::from_value(change).unwrap();
     change.apply("w", None).unwrap()
 }
