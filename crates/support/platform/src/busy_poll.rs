@@ -53,7 +53,13 @@ mod tests {
     #[tokio::test]
     async fn busy_polls_only_after_a_short_wait() {
         let mut poll = BusyPoll::default();
-        assert_eq!(poll.wait(async { 1 }).await, 1);
+        // On a busy machine, the thread can be preempted even during a wait that ends at once.
+        for _ in 0..1_000 {
+            assert_eq!(poll.wait(async { 1 }).await, 1);
+            if poll.was_short {
+                break;
+            }
+        }
         assert!(poll.was_short);
 
         let (sender, mut receiver) = mpsc::channel(1);

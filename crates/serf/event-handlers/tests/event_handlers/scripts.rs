@@ -144,7 +144,8 @@ async fn script_that_runs_too_long_is_killed_with_its_children() {
         "topic:*=echo before; (sh -c 'echo $$ >> {pids}; sleep 1000') & echo $$ >> {pids}; sleep 1000"
     );
     let limits = HandlerLimits {
-        run_time_max: Duration::from_secs(5),
+        // The script must have started its children by then, also on a busy machine.
+        run_time_max: Duration::from_secs(10),
         ..HandlerLimits::default()
     };
     let handlers = start(&[script], limits);

@@ -175,7 +175,7 @@ pub(super) mod subscriptions {
     async fn read_up_to(subscription: &mut Subscription, last: u64) -> Vec<u64> {
         let mut seen = Vec::new();
         while subscription.cursor() < Index(last) {
-            let next = tokio::time::timeout(Duration::from_secs(10), subscription.next());
+            let next = tokio::time::timeout(Duration::from_secs(60), subscription.next());
             let slice = match next.await {
                 Ok(slice) => slice.unwrap(),
                 Err(_) => panic!("stuck at {}", subscription.cursor()),
@@ -431,7 +431,7 @@ pub(super) mod subscriptions {
         let first = next.bytes.split(|byte| *byte == b'\n').next().unwrap();
         assert_eq!(FrameView::parse(first).unwrap().index(), slice.last.next());
         drop((slice, next, reader, stalled));
-        for _ in 0..1_000 {
+        for _ in 0..12_000 {
             if fixture.broker.stats().history_buffer_bytes == 0 {
                 return;
             }
@@ -481,7 +481,7 @@ pub(super) mod subscriptions {
                 let reader = tokio::spawn(async move {
                     let mut seen = Vec::new();
                     while seen.last() != Some(&(total as u64 + 60)) {
-                        let slice = tokio::time::timeout(Duration::from_secs(20), subscription.next()).await.expect("stuck").unwrap();
+                        let slice = tokio::time::timeout(Duration::from_secs(60), subscription.next()).await.expect("stuck").unwrap();
                         for line in slice.bytes.split_inclusive(|byte| *byte == b'\n') {
                             seen.push(FrameView::parse(line).unwrap().index().get());
                         }

@@ -9,7 +9,9 @@ use std::{
 use tidings_raft::{ProposeError, Replica};
 use tokio::time;
 
-use crate::cluster::support::{Cluster, Server, count, in_time, publish, publish_one, until};
+use crate::cluster::support::{
+    Cluster, Server, WAIT_MAX, count, in_time, publish, publish_one, until,
+};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stopping_leader_transfers_leadership_without_losing_events() {
@@ -74,7 +76,7 @@ async fn publisher_at_a_leader_without_majority_gets_a_response() {
     let leader = cluster.leader().await;
     let left = cluster.replicas.remove(leader);
     cluster.replicas.clear();
-    let response = time::timeout(ANSWER_WAIT_MAX * 3, left.propose(publish("hopeless"))).await;
+    let response = time::timeout(WAIT_MAX, left.propose(publish("hopeless"))).await;
     assert!(
         matches!(
             response,

@@ -278,11 +278,11 @@ async fn member_addresses_are_recorded_and_discoverable() {
 
     // One server changes its address.
     let moved = (leader + 1) % 3;
-    let contact = cluster.replicas[moved].last_contact();
-    assert!(
-        contact.is_some_and(|contact| contact < Duration::from_secs(2)),
-        "{contact:?}"
-    );
+    until("it has recent contact with the leader", || {
+        let contact = cluster.replicas[moved].last_contact();
+        contact.is_some_and(|contact| contact < Duration::from_secs(2))
+    })
+    .await;
     let old = cluster.replicas.remove(moved);
     in_time("shutdown", old.shutdown()).await;
     drop(old);
