@@ -42,6 +42,12 @@ fn small_objects(bytes: usize) -> String {
     format!("[{}1e999]", r#"{"":0},"#.repeat(bytes / 7 - 1))
 }
 
+/// An event of about this size, whose payload the agent must validate.
+fn checked(bytes: usize) -> String {
+    let list = small_objects(bytes);
+    format!(r#"{{"Topic":"Large","Type":"Checked","Namespace":"large","Payload":{{"a":{list}}}}}"#)
+}
+
 impl LargeBodies {
     /// Name of the inbox, and of the namespace.
     pub const NAME: &str = "large";
@@ -52,6 +58,11 @@ impl LargeBodies {
     pub fn event_type() -> (&'static str, Value) {
         let registered = json!({"Check": true, "Schema": {"type": "object"}});
         ("/v1/catalog/Large/Checked", registered)
+    }
+
+    /// The largest event of that type. The agent decodes all of it, and then rejects it with 400 or 422.
+    pub fn validated_event() -> String {
+        checked(EVENT_BYTES)
     }
 
     /// Makes the bodies, which have 150 MiB.
@@ -74,12 +85,6 @@ impl LargeBodies {
             r#"{{"Mapping":"","Body":"{}"}}"#,
             BASE64.encode(&zeros[..BODY_BYTES / 2])
         );
-        let checked = |bytes| {
-            let list = small_objects(bytes);
-            format!(
-                r#"{{"Topic":"Large","Type":"Checked","Namespace":"large","Payload":{{"a":{list}}}}}"#
-            )
-        };
         let quoted = format!(r#"{{"Events":"{}"}}"#, "\x7f".repeat(BODY_BYTES));
         let definition = format!(r#"{{"Options":{}}}"#, small_objects(BODY_BYTES));
         #[rustfmt::skip]

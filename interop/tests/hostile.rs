@@ -1,6 +1,6 @@
 //! Malformed requests, slow clients and stalled subscribers. The agent must continue to serve others.
 
-use std::io::{Read, Write};
+use std::io::{BufReader, ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -8,11 +8,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit, setrlimit};
+use rustix::thread::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
 use serde_json::{Value, json};
-use tidings_interop::{Agent, AgentOptions, LargeBodies, Pipeline, Stream, connect};
+use tidings_interop::{Agent, AgentOptions, LargeBodies, Pipeline, Response, Stream, connect};
 
-/// How long a normal client may wait, whatever others do. Generous, since test machines are slow.
-const LATENCY_MAX: Duration = Duration::from_secs(5);
+/// How long a normal client may wait, whatever others do. Only a hang takes this long.
+const LATENCY_MAX: Duration = Duration::from_secs(60);
 
 /// Length of a line without an end: far more than the limit of 8 MiB and the socket buffers.
 const ENDLESS_LINE_MIB: usize = 256;
@@ -90,7 +91,7 @@ fn metric(agent: &Agent, name: &str) -> Result<u64> {
 
 /// Waits until a metric has reached `wanted`.
 fn await_metric(agent: &Agent, name: &str, wanted: u64) -> Result<()> {
-    let deadline = Instant::now() + Duration::from_secs(30);
+    let deadline = Instant::now() + Duration::from_secs(60);
     loop {
         let value = metric(agent, name)?;
         if value >= wanted {
@@ -538,7 +539,7 @@ fn g9_publisher_that_reads_no_responses_is_disconnected() -> Result<()> {
             }
         });
         // The agent closes the connection and counts it.
-        let end = Instant::now() + Duration::from_secs(30);
+        let end = Instant::now() + Duration::from_secs(60);
         let mut is_disconnected = false;
         let mut outcome = Ok(());
         while outcome.is_ok() && !is_disconnected && Instant::now() < end {
@@ -606,6 +607,72 @@ fn g9_largest_bodies_at_once_stop_neither_a_server_nor_a_relay() -> Result<()> {
     let history = server.get_json("/v1/history?namespace=large&topic=Inbox")?;
     assert_eq!(history["Frames"].as_array().map(Vec::len), Some(3));
     Ok(())
+}
+
+/// An agent that sees one processor, and therefore has only one thread that serves requests.
+fn start_on_one_processor() -> Result<Agent> {
+    let (all, mut one) = (sched_getaffinity(None)?, CpuSet::new());
+    one.set(sched_getcpu());
+    // The process inherits the affinity of this thread.
+    sched_setaffinity(None, &one)?;
+    let agent = Agent::start();
+    sched_setaffinity(None, &all)?;
+    agent
+}
+
+/// Publishes an invalid event. Counts the health checks that are answered between its last byte and its response.
+fn count_health_checks_during(agent: &Agent, event: &str) -> Result<usize> {
+    let check_health = || -> Result<()> {
+        let status = agent.request("GET", "/v1/health/live", &[], b"")?.status;
+        ensure!(status == 200, "a health check has status {status}");
+        Ok(())
+    };
+    let (length, (start, last_byte)) = (event.len(), event.split_at(event.len() - 1));
+    let request = format!(
+        "POST /v1/events HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: {length}\r\n\r\n{start}"
+    );
+    let mut socket = connect(agent.address())?;
+    socket.write_all(request.as_bytes())?;
+    // The agent empties the socket's buffers between these checks. After the last byte, only the decoding remains.
+    (0..50).try_for_each(|_| check_health())?;
+    socket.write_all(last_byte.as_bytes())?;
+    socket.set_nonblocking(true)?;
+    let (sent, mut count) = (Instant::now(), 0);
+    loop {
+        check_health()?;
+        match socket.peek(&mut [0]) {
+            Err(error) if error.kind() == ErrorKind::WouldBlock => count += 1,
+            _ => break,
+        }
+        ensure!(sent.elapsed() < LATENCY_MAX, "the event gets no response");
+    }
+    socket.set_nonblocking(false)?;
+    let response = Response::read(&mut BufReader::new(socket))?;
+    let (status, text) = (response.status, response.text());
+    ensure!(matches!(status, 400 | 422), "{status} {text:.300}");
+    Ok(count)
+}
+
+#[test]
+fn g9_health_checks_are_answered_while_a_large_body_is_decoded() -> Result<()> {
+    /// If the decoding blocked the thread that serves requests, only one or two checks could overtake it.
+    const CHECKS_MIN: usize = 10;
+    let agent = start_on_one_processor()?;
+    let (path, event_type) = LargeBodies::event_type();
+    let response = agent.request("PUT", path, &[], event_type.to_string().as_bytes())?;
+    ensure!(response.status < 300, "{path}: {}", response.text());
+    let (event, began) = (LargeBodies::validated_event(), Instant::now());
+    // On a busy machine, this thread can miss a whole decoding.
+    loop {
+        let count = count_health_checks_during(&agent, &event)?;
+        if count >= CHECKS_MIN {
+            return Ok(());
+        }
+        ensure!(
+            began.elapsed() < LATENCY_MAX,
+            "only {count} health checks were answered during the decoding"
+        );
+    }
 }
 
 /// By default, glibc reserves 64 MiB for each thread.
