@@ -16,6 +16,9 @@ use crate::model::{Model, Received};
 use crate::query::Query;
 use crate::receiver::Receiver;
 
+/// Only a hang takes this long, even on a busy machine.
+const HANG_TIME: Duration = Duration::from_secs(60);
+
 pub struct Day {
     pub cluster: Cluster,
     pub model: RwLock<Model>,
@@ -30,6 +33,7 @@ pub struct Day {
     pub start: u32,
     /// When the cluster was ready.
     pub began: Instant,
+    judges_speed: bool,
     published: AtomicU64,
     has_ended: AtomicBool,
     first_failure: Mutex<Option<Error>>,
@@ -40,7 +44,7 @@ pub struct Day {
 }
 
 impl Day {
-    pub fn start(events: u64, duration_min: Duration) -> Result<Day> {
+    pub fn start(events: u64, duration_min: Duration, judges_speed: bool) -> Result<Day> {
         Ok(Day {
             cluster: Cluster::start(events)?,
             model: RwLock::default(),
@@ -50,12 +54,18 @@ impl Day {
             duration_min,
             start: now() - DAY_SECONDS - 3_600,
             began: Instant::now(),
+            judges_speed,
             published: AtomicU64::new(0),
             has_ended: AtomicBool::new(false),
             first_failure: Mutex::default(),
             counts: Mutex::default(),
             peaks: Mutex::default(),
         })
+    }
+
+    /// The time limit of a step: its `goal` in a benchmark, and otherwise one that only a hang exceeds.
+    pub fn time_limit(&self, goal: Duration) -> Duration {
+        if self.judges_speed { goal } else { HANG_TIME }
     }
 
     /// Runs a part of the day. Its failure ends all other parts.

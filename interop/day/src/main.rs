@@ -8,8 +8,11 @@
 //! ```
 //!
 //! The history moves through its three tiers meanwhile: plain, compressed, and archived in a directory.
-//! The run fails if an answer differs from the model, no user reads one of the tiers, a health check takes more than a
-//! second, or an agent needs more memory than `docs/operating/sizing.md` plans.
+//! The run fails if an answer differs from the model, no user reads one of the tiers, a request hangs, or an agent
+//! needs more memory than `docs/operating/sizing.md` plans.
+//!
+//! The report shows the longest health check, and other delays. With `--judge-speed`, the run is a benchmark for an idle
+//! machine, and also fails if one of them exceeds its goal.
 //!
 //! The seed determines the events and what each user asks for, but not the timing. To test a new kind of request, add
 //! a file to `users/` and a row to its `ACTIONS`.
@@ -56,6 +59,10 @@ struct Arguments {
     /// Determines the events and the requests
     #[arg(long, default_value_t = 1)]
     seed: u64,
+    /// Benchmark for an idle machine: fail if a health check takes over 1 s, a revoked token works for over 2 s, or a
+    /// greedy team delays another by 15 s
+    #[arg(long)]
+    judge_speed: bool,
 }
 
 fn main() -> ExitCode {
@@ -71,7 +78,8 @@ fn main() -> ExitCode {
 
 fn run(arguments: &Arguments) -> Result<()> {
     let began = Instant::now();
-    let day = &Day::start(arguments.events, Duration::from_secs(arguments.seconds))?;
+    let duration_min = Duration::from_secs(arguments.seconds);
+    let day = &Day::start(arguments.events, duration_min, arguments.judge_speed)?;
     let mut random = Random::new(arguments.seed);
     thread::scope(|scope| {
         for agent in 0..cluster::AGENTS {

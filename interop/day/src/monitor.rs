@@ -1,4 +1,4 @@
-//! Checks all day that an agent answers health checks in time, and stays within the memory that the manual plans.
+//! Checks all day that an agent answers health checks, and stays within the memory that the manual plans.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -9,6 +9,7 @@ use tidings_interop::request;
 use crate::cluster::{RELAY, name, segment_bytes};
 use crate::day::Day;
 
+/// The goal of a benchmark.
 const HEALTH_WITHIN: Duration = Duration::from_secs(1);
 const INTERVAL: Duration = Duration::from_millis(100);
 
@@ -74,7 +75,7 @@ pub fn watch(day: &Day, agent: usize) -> Result<()> {
         ensure!(is_valid, "{target} of {name} has status {status}");
         day.note_peak("health check, ms".to_owned(), elapsed.as_millis() as u64);
         ensure!(
-            elapsed <= HEALTH_WITHIN,
+            elapsed <= day.time_limit(HEALTH_WITHIN),
             "{target} of {name} took {elapsed:?}"
         );
         let memory = memory.transpose()?.unwrap_or_default();

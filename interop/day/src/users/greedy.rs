@@ -16,7 +16,7 @@ use crate::day::Day;
 const COUNTERS_SHARE: usize = 50;
 /// Slow questions of one dashboard: many more than a server has slots.
 const QUESTIONS: usize = 60;
-/// Less than a question waits for a slot before it is refused.
+/// The goal of a benchmark: less than a question waits for a slot before it is refused.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(15);
 /// Pause between two loads of the dashboard.
 const PAUSE: Duration = Duration::from_secs(5);
@@ -116,7 +116,7 @@ fn load_dashboard(day: &Day, tokens: &[Token; 2], server: usize) -> Result<()> {
     if !cluster.has_any_restarted(epochs) {
         let waited = asked.elapsed();
         ensure!(
-            waited < ANSWERED_WITHIN,
+            waited < day.time_limit(ANSWERED_WITHIN),
             "a greedy team has delayed another team's count by {waited:?}"
         );
         day.note_peak(

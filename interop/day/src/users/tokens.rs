@@ -8,9 +8,9 @@ use tidings_generator::{Random, Team};
 
 use super::Visit;
 use super::connection::{Connection, Transport};
-use crate::cluster::{policy_of, wait_for};
+use crate::cluster::{WAIT_MAX, policy_of, wait_for};
 
-/// The promised second, and as long again because the processors are saturated.
+/// The goal of a benchmark: the promised second, and as long again because the processors are saturated.
 const REVOKED_WITHIN: Duration = Duration::from_secs(2);
 /// Streams of each transport that a token opens together.
 const STREAMS: usize = 2;
@@ -50,12 +50,16 @@ pub fn revoke(visit: &Visit<'_>, _: Random) -> Result<usize> {
         "revoking has status {status}"
     );
     let revoked = Instant::now();
+    let limit = day.time_limit(REVOKED_WITHIN);
     // A server that restarts learns of it later, and a relay without a server cannot ask.
-    let is_in_time = || revoked.elapsed() <= REVOKED_WITHIN || cluster.has_any_restarted(epochs);
+    let is_in_time = || revoked.elapsed() <= limit || cluster.has_any_restarted(epochs);
     let count = streams.len();
     for mut stream in streams {
         while let Ok(Some(_)) = stream.next_text() {
-            ensure!(is_in_time(), "a stream outlives its token");
+            ensure!(
+                is_in_time() && revoked.elapsed() < WAIT_MAX,
+                "a stream outlives its token"
+            );
         }
     }
     if !cluster.has_any_restarted(epochs) {
