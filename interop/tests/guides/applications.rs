@@ -7,12 +7,14 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use tidings_interop::{Agent, AgentOptions, Stream, path_from_env, process, tidings};
 
+use crate::teams::support::rare_heartbeats;
+
 const TOKEN: &str = "the-token-of-all-agents";
 
 const PROGRAM: &str = include_str!("../../../examples/signed-requests.py");
 
-/// Time within which the stream of a removed application ends. A heartbeat would come after 30 s.
-const REVOKED_WITHIN: Duration = Duration::from_secs(5);
+/// Time limit for the end of a removed application's stream. It is far shorter than the stream's heartbeat interval.
+const REVOKED_WITHIN: Duration = Duration::from_secs(60);
 
 /// Runs `tidings app` for this agent.
 fn app(agent: &Agent, arguments: &[&str]) -> Result<Value> {
@@ -71,11 +73,11 @@ fn run_python(agent: &Agent, secret: &str, program: &str) -> Result<(bool, Strin
 /// A server, and a relay, which asks the server whether a token is valid.
 fn start_agents() -> Result<[Agent; 2]> {
     let start = |config: String| {
-        Agent::start_with(AgentOptions {
+        Agent::start_with(rare_heartbeats(AgentOptions {
             config,
             token: Some(TOKEN.to_owned()),
             ..AgentOptions::default()
-        })
+        }))
     };
     let server = start(String::new())?;
     let relay = start(format!("[relay]\nservers = [\"{}\"]\n", server.address()))?;
@@ -148,7 +150,7 @@ fn application_sees_what_its_policies_permit_until_it_is_removed() -> Result<()>
     await_end(streams)
 }
 
-/// Checks that the streams end soon.
+/// Checks that the streams end before their next heartbeat.
 fn await_end(streams: Vec<Stream>) -> Result<()> {
     let removed = Instant::now();
     for mut stream in streams {
@@ -156,10 +158,5 @@ fn await_end(streams: Vec<Stream>) -> Result<()> {
             ensure!(removed.elapsed() < REVOKED_WITHIN, "the stream continues");
         }
     }
-    assert!(
-        removed.elapsed() < REVOKED_WITHIN,
-        "{:?}",
-        removed.elapsed()
-    );
     Ok(())
 }

@@ -8,8 +8,8 @@ use anyhow::{Context, Result};
 use serde_json::{Value, json};
 use tidings_interop::{Agent, AgentOptions, GoClient};
 
-/// Maximum time to subscribe to an idle stream. The second heartbeat comes after 30 s.
-const SUBSCRIBED_MAX: Duration = Duration::from_secs(5);
+/// Maximum time to subscribe to an idle stream. The second heartbeat comes after five minutes.
+const SUBSCRIBED_MAX: Duration = Duration::from_secs(60);
 
 fn event(topic: &str, key: &str) -> Value {
     json!({ "Topic": topic, "Type": "Changed", "Key": key, "Namespace": "default",
@@ -59,7 +59,10 @@ fn go_client_follows_topics_and_keys() -> Result<()> {
 /// `Stream()` returns without waiting for an event.
 #[test]
 fn go_client_subscribes_immediately_to_an_idle_stream() -> Result<()> {
-    let agent = Agent::start()?;
+    let agent = Agent::start_with(AgentOptions {
+        config: "[stream]\nheartbeat = \"5m\"\n".into(),
+        ..AgentOptions::default()
+    })?;
     let started = Instant::now();
     let mut follower = GoClient::start(&agent, &[], &["-count", "2", "dump"])?;
     // The client requests gzip, and its `Stream()` returns only after the first bytes.

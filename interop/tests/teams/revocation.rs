@@ -2,16 +2,14 @@
 
 use std::io::{BufReader, ErrorKind, Read, Write};
 use std::net::TcpStream;
-use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use tidings_interop::{Agent, Response, connect};
 
-use crate::teams::REVOKED_WITHIN;
 use crate::teams::support::{
-    Token, create_token, event, history, manage, put_policy, revoke, send, start_server_and_relay,
-    team_token, wait_until,
+    Token, create_token, event, guarded, history, manage, put_policy, rare_heartbeats, revoke,
+    send, start_relay, start_server_and_relay, team_token, wait_until,
 };
 
 const WEBSOCKET: &str = "Upgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n";
@@ -63,7 +61,8 @@ fn send_line(socket: &mut TcpStream, event: &Value) -> Result<()> {
 
 #[test]
 fn streams_that_open_together_all_end_with_their_token() -> Result<()> {
-    let (server, relay) = start_server_and_relay()?;
+    let server = Agent::start_with(rare_heartbeats(guarded()))?;
+    let relay = start_relay(&server, &[&server], rare_heartbeats(guarded()))?;
     server.publish(&[event("a", "before")])?;
     for agent in [&server, &relay.agent] {
         let revoked = team_token(&server, "kept", &["a"])?;
@@ -80,11 +79,9 @@ fn streams_that_open_together_all_end_with_their_token() -> Result<()> {
         }
         revoke(&server, &revoked)?;
         put_policy(&server, "changed", &["other"])?;
-        let ended = Instant::now();
         for (stream, end) in &mut streams {
             read_until(stream, end)?;
         }
-        assert!(ended.elapsed() < REVOKED_WITHIN, "{:?}", ended.elapsed());
     }
     Ok(())
 }
@@ -113,14 +110,8 @@ fn open_publisher_follows_its_policy_and_ends_with_its_token() -> Result<()> {
         send_line(&mut publisher, &event("b", "stored"))?;
         read_until(&mut publisher, b"\"Index\"")?;
         revoke(&server, &team)?;
-        let revoked = Instant::now();
         read_until(&mut publisher, b"access_changed")?;
         read_until(&mut publisher, LAST_CHUNK)?;
-        assert!(
-            revoked.elapsed() < REVOKED_WITHIN,
-            "{:?}",
-            revoked.elapsed()
-        );
     }
     let events = history(&server, "T")?;
     assert!(
@@ -164,16 +155,10 @@ fn waiting_requests_end_with_their_token_and_change_nothing() -> Result<()> {
         blocking_queries(queries.len())?;
         revoke(&server, &team)?;
         revoke(&server, &operator)?;
-        let revoked = Instant::now();
         for (request, socket) in waiting {
             let response = Response::read(&mut BufReader::new(socket))?;
             assert_eq!(response.status, 403, "{request}: {}", response.text());
         }
-        assert!(
-            revoked.elapsed() < REVOKED_WITHIN,
-            "{:?}",
-            revoked.elapsed()
-        );
     }
     assert_eq!(history(&server, "T")?.len(), 0);
     Ok(())

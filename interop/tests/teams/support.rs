@@ -38,6 +38,14 @@ pub fn guarded() -> AgentOptions {
     }
 }
 
+/// Makes heartbeats so rare that a read times out before the next one. A test then fails if the agent ends a stream
+/// only at its next heartbeat.
+pub fn rare_heartbeats(mut options: AgentOptions) -> AgentOptions {
+    let variable = ("TIDINGS_STREAM_HEARTBEAT".to_owned(), "5m".to_owned());
+    options.variables.push(variable);
+    options
+}
+
 /// Like [`guarded`], for an agent that restarts in place.
 pub fn restartable() -> AgentOptions {
     AgentOptions {
