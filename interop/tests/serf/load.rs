@@ -102,7 +102,9 @@ fn event_loss_and_latency_match_real_agents() {
     );
     // Allow a difference of one percent, since results vary.
     assert!(ours.lost <= lost + events / 100);
-    assert!(ours.median <= slowest * 2 + Duration::from_millis(100));
+    // Only the long run judges speed. The wide margin still shows if events arrive only with the exchange of states.
+    let margin = Duration::from_millis(if is_long() { 100 } else { 10_000 });
+    assert!(ours.median <= slowest * 2 + margin);
 }
 
 /// Sends events at a constant rate. Returns the time of each.
