@@ -34,7 +34,8 @@ fn self_signed_certificate_works_for_servers_relays_and_the_command_line() {
     );
 
     // The relay finds the server at its peer address, and then uses its HTTP API.
-    let relay = folder.agent("relay", peers, &["--join", server.peer.as_ref().unwrap()]);
+    let config = format!("{peers}[relay]\nanswer_within = '60s'\n");
+    let relay = folder.agent("relay", &config, &["--join", server.peer.as_ref().unwrap()]);
     relay.wait_until_ready();
     assert!(relay.ok(&["publish", "A", "B"]).starts_with("published at"));
 }
@@ -63,16 +64,17 @@ fn unusable_keys_and_certificates_get_their_true_cause() {
     let folder = Folder::new();
     folder.self_signed("a");
     folder.self_signed("b");
-    for line in [
-        "pkcs8 -topk8 -in a.key -passout pass:secret -out pkcs8.key",
-        "ec -aes256 -in a.key -passout pass:secret -out traditional.key",
-        "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-521 -nodes -keyout p521.key -out p521.pem -subj /CN=a",
-        "ec -in p521.key -out p521-traditional.key",
-        "genrsa -out short.key 1024",
-        "x509 -in a.pem -outform der -out a.der",
-        "pkcs12 -export -in a.pem -inkey a.key -passout pass: -out a.pfx",
+    for name in [
+        "pkcs8.key",
+        "traditional.key",
+        "p521.pem",
+        "p521.key",
+        "p521-traditional.key",
+        "short.key",
+        "a.der",
+        "a.pfx",
     ] {
-        folder.openssl(line);
+        folder.copy_from_openssl(name);
     }
     let client = "status --addr https://127.0.0.1:0 --ca-cert";
     for (cert, key, cause) in [

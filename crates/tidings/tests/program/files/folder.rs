@@ -2,11 +2,11 @@
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
-use std::process::Command;
+use std::path::Path;
 
 use tempfile::TempDir;
 
-use crate::real_agent::{Agent, describe, eventually, output, tidings};
+use crate::real_agent::{Agent, eventually, output, tidings};
 
 pub struct Folder(TempDir);
 
@@ -31,19 +31,18 @@ impl Folder {
         fs::read_to_string(self.path(name)).unwrap()
     }
 
-    /// Runs `openssl` with the words of `line`.
-    pub fn openssl(&self, line: &str) {
-        let mut command = Command::new("openssl");
-        let ended = output(command.args(line.split(' ')).current_dir(&self.0));
-        assert!(ended.status.success(), "{line}: {}", describe(&ended));
+    /// Copies a file that `openssl` has created, see `from-openssl/create.sh`.
+    pub fn copy_from_openssl(&self, name: &str) {
+        let fixtures =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/program/files/from-openssl");
+        self.write(name, fs::read(fixtures.join(name)).expect(name));
     }
 
-    /// Creates `NAME.pem` and `NAME.key` for `NAME.example` and 127.0.0.1.
+    /// Adds `NAME.pem` and `NAME.key` for `NAME.example` and 127.0.0.1.
     pub fn self_signed(&self, name: &str) {
-        self.openssl(&format!(
-            "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout {name}.key -out {name}.pem \
-             -subj /CN={name} -addext subjectAltName=DNS:{name}.example,IP:127.0.0.1"
-        ));
+        for end in ["pem", "key"] {
+            self.copy_from_openssl(&format!("{name}.{end}"));
+        }
     }
 
     /// Copies the certificate and the key `from` to `to`.
