@@ -412,7 +412,7 @@ pub fn keeps_owner(data_dir: &Path, command: impl FnOnce() -> Output) -> Output 
     let foreign = output(
         Command::new("find")
             .arg(data_dir)
-            .args(["!", "-uid", &owner]),
+            .args(["!", "-user", &owner]),
     );
     assert!(
         foreign.status.success() && foreign.stdout.is_empty(),

@@ -2,21 +2,48 @@
 
 #![allow(dead_code, reason = "each test file uses its part")]
 
+use std::env;
 use std::fs::File;
-use std::io::{Read as _, Write as _};
+use std::io::{self, Read as _, Write as _};
 use std::num::NonZeroU16;
-use std::os::fd::OwnedFd;
-use std::process::{Child, Command, ExitStatus};
+use std::os::fd::{AsFd as _, OwnedFd};
+use std::os::unix::process::CommandExt as _;
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, ioctl_tiocsctty, kill_process, setsid};
 use rustix::pty::{OpenptFlags, grantpt, ioctl_tiocgptpeer, openpt, unlockpt};
 use rustix::termios::{LocalModes, Winsize, tcgetattr, tcsetwinsize};
 
 /// Timeout of a test step. A correct build needs much less.
 const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Set for the process that runs `start_session`.
+const STARTS_SESSION: &str = "TIDINGS_TEST_STARTS_SESSION";
+
+/// Checks nothing: `Terminal::start` runs it in a new process, which it replaces by the program that follows `--`.
+///
+/// A new session makes the standard input the controlling terminal, so that the program receives SIGWINCH for it and is
+/// independent of the terminal that runs the tests. `Command::pre_exec` could do the same, but is unsafe.
+#[test]
+fn start_session() {
+    if env::var_os(STARTS_SESSION).is_none() {
+        return;
+    }
+    let terminal = io::stdin().as_fd().try_clone_to_owned().unwrap();
+    setsid().unwrap();
+    ioctl_tiocsctty(&terminal).unwrap();
+    let mut words = env::args_os().skip_while(|word| word != "--").skip(1);
+    let error = Command::new(words.next().unwrap())
+        .args(words)
+        .env_remove(STARTS_SESSION)
+        // Until now, the output was discarded, because the test harness writes to it.
+        .stdout(terminal)
+        .exec();
+    panic!("cannot run the program: {error}");
+}
 
 /// A program in a pseudo-terminal. It is killed on drop.
 pub struct Terminal {
@@ -35,12 +62,14 @@ impl Terminal {
         unlockpt(&keyboard).unwrap();
         let program = ioctl_tiocgptpeer(&keyboard, flags).unwrap();
         tcsetwinsize(&keyboard, size(rows, columns)).unwrap();
-        // A new session makes this the controlling terminal, so that the program receives SIGWINCH for it and is
-        // independent of the terminal that runs the tests.
-        let mut session = Command::new("setsid");
-        session.arg("--ctty").arg(command.get_program());
+        // The name of a test does not begin with the name of its crate.
+        let (_, module) = module_path!().split_once("::").unwrap();
+        let mut session = Command::new(env::current_exe().unwrap());
         session
+            .args(["--exact", &format!("{module}::start_session"), "--"])
+            .arg(command.get_program())
             .args(command.get_args())
+            .env(STARTS_SESSION, "1")
             .env("TERM", "xterm-256color");
         for (name, value) in command.get_envs() {
             match value {
@@ -51,7 +80,7 @@ impl Terminal {
         let end = || program.try_clone().unwrap();
         let child = session
             .stdin(end())
-            .stdout(end())
+            .stdout(Stdio::null())
             .stderr(end())
             .spawn()
             .unwrap();
