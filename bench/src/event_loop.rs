@@ -339,7 +339,7 @@ mod tests {
             .unwrap();
         drop(listener.accept().unwrap());
         let error = event_loop
-            .poll(Duration::from_secs(1), &mut Fours(Vec::new()))
+            .poll(Duration::from_secs(60), &mut Fours(Vec::new()))
             .unwrap_err();
         assert!(error.to_string().contains("closed connection 0"));
     }

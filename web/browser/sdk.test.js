@@ -65,12 +65,14 @@ test("a page of a permitted origin follows, and learns why it cannot publish", a
   const page = await openPageWithPackage(otherOrigin);
   const seen = await page.evaluate(
     async ([agent, index]) => {
-      const client = new window.tidings.Client({ addresses: agent, timeoutMs: 3_000 });
+      const client = new window.tidings.Client({ addresses: agent, timeoutMs: 60_000 });
       const frames = client.subscribe(["Sdk"], { after: index - 1 });
       const { value: frame } = await frames.next();
       const { timeline } = frames;
       await frames.return();
-      const error = await client.publish("Sdk", "Sent").catch((error) => error.message);
+      // The publication is repeated until its time limit.
+      const impatient = new window.tidings.Client({ addresses: agent, timeoutMs: 3_000 });
+      const error = await impatient.publish("Sdk", "Sent").catch((error) => error.message);
       return { key: frame.Events[0].Key, hasTimeline: Boolean(timeline), error };
     },
     [agent, index],

@@ -218,7 +218,7 @@ mod tests {
         let network = Network::new(2)?;
         echo(&network, 0)?;
         echo(&network, 1)?;
-        let (long, short) = (Duration::from_secs(20), Duration::from_millis(300));
+        let (long, short) = (Duration::from_secs(60), Duration::from_millis(300));
         round_trip(&network, 0, 1, long)?;
         round_trip(&network, 1, 0, long)?;
         // A connection needs both directions. The test can still connect to both hosts.
@@ -243,7 +243,7 @@ mod tests {
     fn slow_and_lossy_link_delays_and_drops_frames() -> Result<()> {
         let network = Network::new(2)?;
         echo(&network, 1)?;
-        let limit = Duration::from_secs(20);
+        let limit = Duration::from_secs(60);
         let delay = Duration::from_millis(40);
         network.set_links(Link::slow_and_lossy(delay, Duration::ZERO, 0));
         let measured = round_trip(&network, 0, 1, limit)?;

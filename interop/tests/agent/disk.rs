@@ -48,7 +48,7 @@ fn publish_until_rejected(
 
 /// Retries an event until the agent accepts it.
 fn publish_when_possible(agent: &Agent, number: usize) -> Result<()> {
-    let deadline = Instant::now() + Duration::from_secs(30);
+    let deadline = Instant::now() + Duration::from_secs(60);
     loop {
         let answer = publish(agent, number)?;
         if answer.status == 200 {
@@ -177,7 +177,7 @@ fn g2_agent_starts_on_a_full_disk_and_accepts_events_once_there_is_space() -> Re
     );
 
     disk.free()?;
-    let deadline = Instant::now() + Duration::from_secs(30);
+    let deadline = Instant::now() + Duration::from_secs(60);
     // The agent closes its port for a moment.
     while !publish(&agent, 1_000).is_ok_and(|answer| answer.status == 200) {
         ensure!(

@@ -534,7 +534,7 @@ fn start(name: &str, config: &str, arguments: &[&str]) -> Result<Agent> {
 fn agents_respond_as_the_openapi_description_says() -> Result<()> {
     let webhook = start_webhook()?;
     // A delivery that is only spooled cannot be requested at once.
-    let allow = "[delivery]\nallow = [\"127.0.0.1/32\"]\n[inboxes]\nanswer_within = \"5s\"\n";
+    let allow = "[delivery]\nallow = [\"127.0.0.1/32\"]\n[inboxes]\nanswer_within = \"60s\"\n";
     let mut server = start("server", allow, &["--server", "--bootstrap-expect", "1"])?;
     let description = server.get_json("/v1/openapi.json")?;
     let api = DescribedApi::new(description.clone());

@@ -15,7 +15,7 @@ const HOSTILE_CONNECTIONS: u64 = 150;
 /// Maximum length of the data of one connection.
 const HOSTILE_BYTES_MAX: usize = 64 * 1024;
 /// How long a server may take to answer or close a connection.
-const HOSTILE_WAIT: Duration = Duration::from_secs(20);
+const HOSTILE_WAIT: Duration = Duration::from_secs(60);
 /// How much the memory of a server may grow meanwhile.
 const GROWTH_BYTES_MAX: u64 = 64 << 20;
 

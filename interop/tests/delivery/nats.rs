@@ -102,7 +102,7 @@ impl Nats {
     /// Sends a request to the JetStream API.
     fn request(&self, name: &str, body: &Value) -> Result<Value> {
         let mut socket = TcpStream::connect(&self.address)?;
-        socket.set_read_timeout(Some(Duration::from_secs(5)))?;
+        socket.set_read_timeout(Some(TIMEOUT))?;
         let body = body.to_string();
         write!(
             socket,

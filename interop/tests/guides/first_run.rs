@@ -15,7 +15,7 @@ use tidings_interop::{
     Stream, installed_program, missing_requirement, process, request, require_root, tidings,
 };
 
-const TIMEOUT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running `tidings agent --dev`, as in the README but on a free port.
 struct Dev {

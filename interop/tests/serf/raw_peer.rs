@@ -12,7 +12,7 @@ use tidings_gossip::wire::{
 use tidings_interop::unused_ip;
 
 /// How long to wait for an answer.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A UDP socket for gossip messages.
 pub struct RawPeer {

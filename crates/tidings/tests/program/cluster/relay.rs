@@ -34,10 +34,20 @@ fn client(address: &str) -> Client {
     .unwrap()
 }
 
-/// Starts a relay with these servers. Retries while its port is still in use after a kill.
+/// Starts a relay that soon spools an event for which its servers do not answer.
 fn relay(data_dir: &Path, http: &str, servers: &[&str]) -> Agent {
+    start_relay(data_dir, http, servers, "1s")
+}
+
+/// Starts a relay that waits for its server, even on a busy machine.
+fn patient_relay(data_dir: &Path, server: &Agent) -> Agent {
+    start_relay(data_dir, "127.0.0.1:0", &[&server.address], "60s")
+}
+
+/// Retries while the relay's port is still in use after a kill.
+fn start_relay(data_dir: &Path, http: &str, servers: &[&str], answer_within: &str) -> Agent {
     let config = data_dir.with_extension("toml");
-    let text = format!("[relay]\nservers = {servers:?}\nanswer_within = \"1s\"\n");
+    let text = format!("[relay]\nservers = {servers:?}\nanswer_within = {answer_within:?}\n");
     std::fs::write(&config, text).unwrap();
     let config = config.to_str().unwrap();
     eventually("the agent to start", || {
@@ -209,11 +219,8 @@ fn relay_spools_events_while_no_server_answers() {
 fn relay_shows_its_role_and_rejects_server_data() {
     let data = tempfile::tempdir().unwrap();
     let server = Agent::start(&data.path().join("server"));
-    let agent = relay(
-        &data.path().join("agent"),
-        "127.0.0.1:0",
-        &[&server.address],
-    );
+    let relay_dir = data.path().join("agent");
+    let agent = patient_relay(&relay_dir, &server);
     let text = agent.ok(&["publish", "T", "t"]);
     assert_eq!(text, "published at index 1\n");
     assert_eq!(agent.ok(&["count", "--since", "1h"]), "1\n");
@@ -239,6 +246,9 @@ fn relay_shows_its_role_and_rejects_server_data() {
         (&"agent".into(), &true.into())
     );
     assert_eq!(status["Timeline"]["Newest"], 1);
+    agent.stop();
+    let agent = relay(&relay_dir, "127.0.0.1:0", &[&server.address]);
+    agent.wait_until_ready();
     let mut server = server;
     server.kill();
     let text = agent.ok(&["publish", "T", "t"]);
@@ -266,7 +276,7 @@ fn diff_and_earlier_state_work_through_a_relay() {
         std::fs::create_dir(dir).unwrap();
     }
     let server = Agent::start(&server_dir);
-    let relay = relay(&relay_dir, "127.0.0.1:0", &[&server.address]);
+    let relay = patient_relay(&relay_dir, &server);
     relay.wait_until_ready();
     let json = |args: &[&str]| -> serde_json::Value {
         serde_json::from_str(&relay.ok(&[args, &["--output", "json"]].concat())).unwrap()

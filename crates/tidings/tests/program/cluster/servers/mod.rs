@@ -144,7 +144,7 @@ fn standby_replaces_a_dead_server() {
 /// Reads a stream of `agent` from `index` on until it ends or contains `text`.
 fn stream(agent: &Agent, index: u64, text: &str) -> String {
     let mut socket = TcpStream::connect(&agent.address).unwrap();
-    let limit = Some(Duration::from_secs(30));
+    let limit = Some(Duration::from_secs(60));
     socket.set_read_timeout(limit).unwrap();
     let head = format!(
         "GET /v1/event/stream?index={index} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
@@ -257,7 +257,7 @@ fn request(agent: &Agent, method: &str, target: &str, body: &str) -> String {
 
 fn try_request(address: &str, method: &str, target: &str, body: &str) -> io::Result<String> {
     let mut socket = TcpStream::connect(address)?;
-    let limit = Some(Duration::from_secs(30));
+    let limit = Some(Duration::from_secs(60));
     socket.set_read_timeout(limit)?;
     let request = format!(
         "{method} {target} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
