@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use tidings_encoding::{Index, Severity, Timestamp};
 
-use super::remark::Remark;
+use super::remark::{Remark, RemarkKind};
 use crate::Extensible;
-use crate::history::{BlindSpot, Cause, FieldChange, ObjectName};
+use crate::history::{BlindSpot, Cause, Confidence, FieldChange, ObjectName};
 
 /// Failures and alerts that belong together.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -200,6 +200,9 @@ pub struct EndingChange {
 }
 
 impl Incident {
+    /// Maximum number of remarks of an incident.
+    pub const REMARKS_MAX: usize = 50;
+
     /// Whether it still lasts.
     pub fn is_open(&self) -> bool {
         self.status == IncidentStatus::Open
@@ -208,5 +211,48 @@ impl Incident {
     /// Whether a mute applies at this time.
     pub fn is_muted(&self, now: Timestamp) -> bool {
         self.muted_until.is_some_and(|until| now < until)
+    }
+
+    /// Adds a remark, and applies it to the causes and the mute.
+    pub fn add_remark(&mut self, remark: Remark) {
+        if remark.kind == RemarkKind::Mute || remark.kind == RemarkKind::Unmute {
+            self.muted_until = remark.until;
+        }
+        self.remarks.push(remark);
+        self.update.kind = UpdateKind::Remark.into();
+        self.apply_verdicts();
+    }
+
+    /// Removes the rejected causes, and moves the confirmed ones to the front.
+    pub fn apply_verdicts(&mut self) {
+        let mut causes = std::mem::take(&mut self.causes);
+        causes.retain(|it| self.verdict(it) != Some(RemarkKind::Reject));
+        causes.sort_by_key(|it| self.verdict(it).is_none());
+        self.causes = causes;
+    }
+
+    /// How sure a cause is: `confirmed`, or such as `high confidence`.
+    pub fn certainty(&self, cause: &Cause) -> String {
+        match self.verdict(cause) {
+            Some(RemarkKind::Confirm) => "confirmed".to_owned(),
+            _ => format!("{} confidence", cause.confidence),
+        }
+    }
+
+    /// What to call its first cause.
+    pub fn cause_label(&self, cause: &Cause) -> &'static str {
+        match self.verdict(cause) {
+            Some(RemarkKind::Confirm) => "Confirmed cause",
+            _ if cause.confidence == Confidence::Low => "Possible cause",
+            _ => "Likely cause",
+        }
+    }
+
+    /// The latest confirmation or rejection of a cause.
+    pub fn verdict(&self, cause: &Cause) -> Option<RemarkKind> {
+        let index = cause.index()?;
+        let latest = self.remarks.iter().rfind(|it| it.cause == Some(index))?;
+        let mut verdicts = [RemarkKind::Confirm, RemarkKind::Reject].into_iter();
+        verdicts.find(|it| latest.kind == *it)
     }
 }

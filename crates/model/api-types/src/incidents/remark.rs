@@ -3,9 +3,7 @@
 use serde::{Deserialize, Serialize};
 use tidings_encoding::{Index, Timestamp};
 
-use super::incident::{Incident, UpdateKind};
 use crate::Extensible;
-use crate::history::{Cause, Confidence};
 
 /// A note, a verdict on a cause, or a mute.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,52 +79,4 @@ pub enum RemarkKind {
     Mute,
     /// It ends a mute.
     Unmute,
-}
-
-impl Incident {
-    /// Maximum number of remarks of an incident.
-    pub const REMARKS_MAX: usize = 50;
-
-    /// Adds a remark, and applies it to the causes and the mute.
-    pub fn add_remark(&mut self, remark: Remark) {
-        if remark.kind == RemarkKind::Mute || remark.kind == RemarkKind::Unmute {
-            self.muted_until = remark.until;
-        }
-        self.remarks.push(remark);
-        self.update.kind = UpdateKind::Remark.into();
-        self.apply_verdicts();
-    }
-
-    /// Removes the rejected causes, and moves the confirmed ones to the front.
-    pub fn apply_verdicts(&mut self) {
-        let mut causes = std::mem::take(&mut self.causes);
-        causes.retain(|it| self.verdict(it) != Some(RemarkKind::Reject));
-        causes.sort_by_key(|it| self.verdict(it).is_none());
-        self.causes = causes;
-    }
-
-    /// How sure a cause is: `confirmed`, or such as `high confidence`.
-    pub fn certainty(&self, cause: &Cause) -> String {
-        match self.verdict(cause) {
-            Some(RemarkKind::Confirm) => "confirmed".to_owned(),
-            _ => format!("{} confidence", cause.confidence),
-        }
-    }
-
-    /// What to call its first cause.
-    pub fn cause_label(&self, cause: &Cause) -> &'static str {
-        match self.verdict(cause) {
-            Some(RemarkKind::Confirm) => "Confirmed cause",
-            _ if cause.confidence == Confidence::Low => "Possible cause",
-            _ => "Likely cause",
-        }
-    }
-
-    /// The latest confirmation or rejection of a cause.
-    pub fn verdict(&self, cause: &Cause) -> Option<RemarkKind> {
-        let index = cause.index()?;
-        let latest = self.remarks.iter().rfind(|it| it.cause == Some(index))?;
-        let mut verdicts = [RemarkKind::Confirm, RemarkKind::Reject].into_iter();
-        verdicts.find(|it| latest.kind == *it)
-    }
 }
