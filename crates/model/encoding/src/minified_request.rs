@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 
 use crate::json::minified::MinifiedReader;
-use crate::request_parser::empty_event;
+use crate::new_event::empty_event;
 use crate::{Limits, NewEvent, Payload};
 
 /// Parses `{"Events":[…]}`, or else a single event if that is allowed.

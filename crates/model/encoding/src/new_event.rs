@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::beginning;
 use crate::json::text::push_json_string;
 use crate::timestamp::TimeText;
-use crate::{EventError, Limits, Payload, Timestamp};
+use crate::{DEFAULT_NAMESPACE, EventError, Limits, Payload, Timestamp};
 
 /// An event from a publisher, borrowed from the request where possible.
 ///
@@ -39,6 +39,23 @@ pub struct NewEvent<'a> {
     pub report_key: Option<Cow<'a, str>>,
     /// An object or null, written unchanged except for white space.
     pub payload: Payload<'a>,
+}
+
+/// An event with the default of each field, which a parser then fills in.
+pub(crate) fn empty_event<'a>() -> NewEvent<'a> {
+    NewEvent {
+        topic: Cow::Borrowed(""),
+        r#type: Cow::Borrowed(""),
+        key: Cow::Borrowed(""),
+        namespace: Cow::Borrowed(DEFAULT_NAMESPACE),
+        filter_keys: None,
+        id: None,
+        time: None,
+        node: None,
+        source: None,
+        report_key: None,
+        payload: Payload::NULL,
+    }
 }
 
 /// Values for the fields that the publisher left out.

@@ -10,10 +10,9 @@ use serde::Deserialize;
 use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
-use crate::new_event::Text;
+use crate::new_event::{Text, empty_event};
 use crate::{
-    DEFAULT_NAMESPACE, EventError, Limits, NewEvent, Payload, Timestamp, beginning,
-    minified_request,
+    DEFAULT_NAMESPACE, EventError, Limits, NewEvent, Timestamp, beginning, minified_request,
 };
 
 impl<'a> NewEvent<'a> {
@@ -282,22 +281,6 @@ impl<'de> Visitor<'de> for EventSeed<'_> {
             read_field(&mut event, field, &mut map, self.0)?;
         }
         Ok(event)
-    }
-}
-
-pub(crate) fn empty_event<'a>() -> NewEvent<'a> {
-    NewEvent {
-        topic: Cow::Borrowed(""),
-        r#type: Cow::Borrowed(""),
-        key: Cow::Borrowed(""),
-        namespace: Cow::Borrowed(DEFAULT_NAMESPACE),
-        filter_keys: None,
-        id: None,
-        time: None,
-        node: None,
-        source: None,
-        report_key: None,
-        payload: Payload::NULL,
     }
 }
 
