@@ -21,8 +21,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use super::clock_and_rng;
 use super::rng::Rng;
-use super::world;
 
 /// Size of an atomic write.
 const SECTOR_BYTES: usize = 512;
@@ -109,7 +109,7 @@ impl Disk {
         let root = BTreeMap::from([(PathBuf::new(), Node::Folder)]);
         Arc::new(Self {
             state: Mutex::new(State {
-                rng: world::fork(name),
+                rng: clock_and_rng::fork(name),
                 faults: Faults::default(),
                 capacity,
                 used: 0,
@@ -609,7 +609,7 @@ impl State {
         let change = Change::Bytes(at, bytes[..fits].to_vec());
         change.apply(&mut content.current);
         content.pending.push(change);
-        content.modified = world::since_epoch();
+        content.modified = clock_and_rng::since_epoch();
         let grown = (content.current.len() - before) as u64;
         self.used += grown;
         Ok(fits)
@@ -621,7 +621,7 @@ impl State {
         let change = Change::Length(len);
         change.apply(&mut content.current);
         content.pending.push(change);
-        content.modified = world::since_epoch();
+        content.modified = clock_and_rng::since_epoch();
         self.used = (self.used + len as u64).saturating_sub(before);
         Ok(())
     }

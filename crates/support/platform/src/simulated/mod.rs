@@ -3,6 +3,7 @@
 //! All state belongs to the thread that called [`world::begin`]. Several simulations in one process need
 //! separate threads, or run one after the other.
 
+mod clock_and_rng;
 pub mod disk;
 pub mod files;
 pub mod net;

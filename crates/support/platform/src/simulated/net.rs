@@ -9,6 +9,7 @@
 //! A killed host resets its connections. A host that loses power does not: its peers only notice when it
 //! is back.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::future::Future as _;
 use std::io;
@@ -23,8 +24,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{self, Instant, Sleep};
 
+use super::clock_and_rng::HAS_BEGUN;
 use super::rng::Rng;
-use super::world;
 
 /// Bytes in flight in one direction of a connection before its writer has to wait.
 const WINDOW_BYTES: usize = 256 * 1024;
@@ -125,13 +126,27 @@ pub struct OwnedWriteHalf {
     pipe: Arc<Mutex<Pipe>>,
 }
 
+thread_local! {
+    static CURRENT: RefCell<Option<Arc<Net>>> = const { RefCell::new(None) };
+}
+
+/// Sets or removes the network of this thread's simulation.
+pub(super) fn set_current(net: Option<Arc<Net>>) {
+    drop(CURRENT.replace(net));
+}
+
+/// The network of this thread's simulation.
+pub(super) fn current() -> Arc<Net> {
+    CURRENT.with_borrow(Option::clone).expect(HAS_BEGUN)
+}
+
 /// Connects `from`, an address of this host, to the address `to`.
 ///
 /// # Errors
 ///
 /// When no listener has this address or one of the hosts is down.
 pub async fn connect(from: &str, to: &str) -> io::Result<TcpStream> {
-    let net = world::net();
+    let net = current();
     let connected = net.connect(host_of(from), to);
     match time::timeout(CONNECT_WAIT_MAX, connected).await {
         Ok(connected) => connected,
@@ -346,7 +361,7 @@ impl TcpListener {
     ///
     /// When the address is invalid or the host is down.
     pub async fn bind(address: &str) -> io::Result<Self> {
-        let net = world::net();
+        let net = current();
         let (host, port) = address
             .split_once(':')
             .and_then(|(host, port)| Some((host, port.parse::<u16>().ok()?)))

@@ -13,12 +13,12 @@ use tokio::task::JoinHandle;
 pub use tokio::time::Instant;
 use ulid::Ulid;
 
+use super::clock_and_rng::{self, HAS_BEGUN, with_rng};
+pub use super::clock_and_rng::{elapsed, fork, since_epoch};
 use super::disk::Disk;
 use super::net::Net;
 use super::rng::Rng;
 
-/// Time at the start of a simulation, since the Unix epoch: in the year 2027.
-const BEGINNING: Duration = Duration::from_secs(1_800_000_000);
 /// Maximum simulated duration of blocking work.
 const WORK_MICROS_MAX: u64 = 1_500;
 
@@ -54,72 +54,41 @@ impl DedicatedRuntime {
     }
 }
 
-struct World {
-    rng: Rng,
-    begun: Instant,
-    net: Arc<Net>,
-    /// By the first component of their paths.
-    disks: BTreeMap<String, Arc<Disk>>,
-}
+/// The mounted disks, by the first component of their paths.
+type Disks = BTreeMap<String, Arc<Disk>>;
 
 thread_local! {
-    static WORLD: RefCell<Option<World>> = const { RefCell::new(None) };
+    static DISKS: RefCell<Option<Disks>> = const { RefCell::new(None) };
 }
 
-fn with<T>(work: impl FnOnce(&mut World) -> T) -> T {
-    WORLD.with_borrow_mut(|world| {
-        work(
-            world
-                .as_mut()
-                .expect("a simulation has begun on this thread"),
-        )
-    })
+fn with_disks<T>(work: impl FnOnce(&mut Disks) -> T) -> T {
+    DISKS.with_borrow_mut(|disks| work(disks.as_mut().expect(HAS_BEGUN)))
 }
 
 /// Starts a simulation on this thread, which must run a tokio runtime with a paused clock.
 pub fn begin(seed: u64) {
-    let mut rng = Rng::new(seed);
-    WORLD.set(Some(World {
-        net: Net::new(rng.fork("net")),
-        rng,
-        begun: Instant::now(),
-        disks: BTreeMap::new(),
-    }));
+    clock_and_rng::begin(seed);
+    super::net::set_current(Some(Net::new(fork("net"))));
+    DISKS.set(Some(Disks::new()));
 }
 
 /// Ends the simulation of this thread and drops its disks.
 pub fn end() {
-    WORLD.take();
-}
-
-/// Simulated time since the start.
-#[must_use]
-pub fn elapsed() -> Duration {
-    with(|world| world.begun.elapsed())
-}
-
-/// The simulated time since the Unix epoch.
-#[must_use]
-pub fn since_epoch() -> Duration {
-    BEGINNING + elapsed()
-}
-
-/// Creates an independent random number generator for this name.
-#[must_use]
-pub fn fork(name: &str) -> Rng {
-    with(|world| world.rng.fork(name))
+    clock_and_rng::end();
+    super::net::set_current(None);
+    DISKS.take();
 }
 
 /// The simulated network.
 #[must_use]
 pub fn net() -> Arc<Net> {
-    with(|world| world.net.clone())
+    super::net::current()
 }
 
 /// A random number.
 #[must_use]
 pub fn random() -> u64 {
-    with(|world| world.rng.next_u64())
+    with_rng(Rng::next_u64)
 }
 
 /// A new unique ID, made of the simulated time and randomness.
@@ -141,7 +110,7 @@ where
     F: FnOnce() -> T + Send + 'static,
     T: Send + 'static,
 {
-    let pause = Duration::from_micros(with(|world| world.rng.within(0..WORK_MICROS_MAX)));
+    let pause = Duration::from_micros(with_rng(|rng| rng.within(0..WORK_MICROS_MAX)));
     tokio::spawn(async move {
         tokio::time::sleep(pause).await;
         work()
@@ -176,12 +145,12 @@ pub fn run_after(pause: Duration, work: impl FnOnce() + Send + 'static) {
 
 /// Mounts a disk at `/name`.
 pub fn mount(name: &str, disk: &Arc<Disk>) {
-    with(|world| world.disks.insert(name.to_owned(), disk.clone()));
+    with_disks(|disks| disks.insert(name.to_owned(), disk.clone()));
 }
 
 /// Unmounts a disk. Open files remain usable.
 pub fn unmount(name: &str) -> Option<Arc<Disk>> {
-    with(|world| world.disks.remove(name))
+    with_disks(|disks| disks.remove(name))
 }
 
 /// The disk that contains a path.
@@ -190,7 +159,7 @@ pub(super) fn disk_of(path: &Path) -> io::Result<Arc<Disk>> {
         Component::Normal(name) => name.to_str(),
         _ => None,
     });
-    let disk = name.and_then(|name| with(|world| world.disks.get(name).cloned()));
+    let disk = name.and_then(|name| with_disks(|disks| disks.get(name).cloned()));
     disk.ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))
 }
 
