@@ -9,9 +9,10 @@ priority: optional
 maintainer: The tidings contributors
 license: MIT OR Apache-2.0
 description: |-
-  durable timeline of cluster events
-  One ordered, durable, replayable timeline of everything that happens in a
-  cluster. Programs publish events over HTTP and follow them from any point.
+  tells you why something in your cluster broke
+  tidings records every change in a cluster on one ordered, durable timeline,
+  and names the change that probably caused a failure.
+  Programs publish events over HTTP and follow them from any point.
 recommends:
   - ca-certificates
 overrides:

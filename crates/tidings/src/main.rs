@@ -1,6 +1,6 @@
-//! `tidings`: one ordered, durable, replayable timeline of everything that happens in a cluster.
+//! `tidings` tells you why something in your cluster broke, from one timeline of every change.
 //!
-//! The folders follow the groups of the help, and each verb has its own file or folder. `terminal`, `options`,
+//! The folders follow the groups of `tidings help --all`, and each verb has its own file or folder. `terminal`, `options`,
 //! `process` and `failure` contain what several verbs share.
 //!
 //! `agent` and `config check` start or check an agent. Most other verbs are clients of an

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: tidings
-description: One ordered, durable, replayable timeline of everything that happens in a cluster
+description: Tells you why something in your cluster broke, from one timeline of every change
 type: application
 version: 1.0.0
 appVersion: "1.0.0"

@@ -7,7 +7,9 @@ use std::ffi::OsString;
 use std::fmt::Write as _;
 
 use clap::error::ErrorKind;
-use clap::{Arg, Command, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use clap::{
+    Arg, ArgMatches, Command, CommandFactory as _, FromArgMatches as _, Parser, Subcommand,
+};
 
 use crate::access::app::AppVerb;
 use crate::access::issuer::IssuerVerb;
@@ -50,7 +52,8 @@ use crate::sinks::listen::ListenArgs;
 use crate::sinks::webhook::WebhookVerb;
 use crate::terminal::output::OutputArgs;
 
-/// The verbs in the order in which the help and the reference list them: those of everyday use, then the others by subject.
+/// The verbs in the order in which `help --all` and the reference list them: those of everyday use, then the others by
+/// subject. The usual help lists only the first group.
 const VERB_GROUPS: [(&str, &[&str]); 8] = [
     (
         "Everyday use",
@@ -108,6 +111,10 @@ const VERB_GROUPS: [(&str, &[&str]); 8] = [
 /// The verb that clap adds to ours.
 const HELP: &str = "help";
 
+/// Follows the verbs of everyday use in the usual help.
+const WAY_TO_ALL_VERBS: &str =
+    "\n`tidings help --all` lists all commands, such as those for webhooks, servers and access.\n";
+
 /// Verbs that do not connect to an agent's HTTP API. They reject the options for it, and their help does not list them.
 const VERBS_WITHOUT_CONNECTION: [&str; 9] = [
     "agent", "archive", "config", "emit", "hide", "keygen", "listen", "logs", "tls",
@@ -127,14 +134,15 @@ const VERBS_WITH_NAMESPACE: [&str; 10] = [
     "diff", "count", "erase", "explain", "history", "incident", "publish", "state", "stream", "top",
 ];
 
-/// One ordered, durable, replayable timeline of everything that happens in a cluster.
+/// Find out why something in your cluster broke. tidings records every change on one timeline, and names the change
+/// that probably caused a failure or an alert.
 #[derive(Debug, Parser)]
 #[command(
     name = "tidings",
     version = version::with_commit(),
     propagate_version = true,
     arg_required_else_help = true,
-    help_template = help_template(),
+    help_template = help_template(&VERB_GROUPS[..1], WAY_TO_ALL_VERBS),
     after_help = "\
 Examples:
   tidings agent --dev --demo   start a development server with a day of invented events
@@ -157,7 +165,7 @@ impl Cli {
     /// Parses the command line. If it is invalid or asks for help, prints that and ends the process.
     pub fn from_words(words: Vec<OsString>) -> Cli {
         let mut command = command();
-        let matches = command.try_get_matches_from_mut(words);
+        let matches = parse(&mut command, &words);
         let matches = matches.unwrap_or_else(|error| error.exit());
         let cli = Cli::from_arg_matches(&matches);
         let cli = cli.unwrap_or_else(|error| error.format(&mut command).exit());
@@ -168,6 +176,18 @@ impl Cli {
             command.error(ErrorKind::ArgumentConflict, error).exit();
         }
         cli
+    }
+}
+
+/// Like clap, returns a requested help as an error. Also accepts `help --all`: clap's own verb `help` cannot have
+/// options, and rejects `--all` as an unknown verb.
+fn parse(tidings: &mut Command, words: &[OsString]) -> Result<ArgMatches, clap::Error> {
+    let asks_for_all = matches!(words, [.., verb, option] if verb == HELP && option == "--all");
+    match tidings.try_get_matches_from_mut(words) {
+        Err(error) if asks_for_all && error.kind() == ErrorKind::InvalidSubcommand => command()
+            .help_template(help_template(&VERB_GROUPS, ""))
+            .try_get_matches_from(["tidings", "--help"]),
+        result => result,
     }
 }
 
@@ -221,13 +241,14 @@ fn with_options(command: Command, path: &str, options: &[Arg]) -> Command {
     }
 }
 
-/// The help of `tidings`, in which the verbs are grouped. clap itself can only print one list.
-fn help_template() -> String {
+/// The help of `tidings` with these groups of verbs, and a note below them. clap itself can only print one list, and
+/// hiding a verb would also remove it from the manual pages.
+fn help_template(groups: &[(&str, &[&str])], note: &str) -> String {
     let verbs = Verb::augment_subcommands(Command::new("tidings"));
     let header = *verbs.get_styles().get_header();
     let literal = *verbs.get_styles().get_literal();
     let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
-    for (group, names) in VERB_GROUPS {
+    for &(group, names) in groups {
         // Writing to a String cannot fail.
         let _ = writeln!(template, "\n{header}{group}:{header:#}");
         for name in names {
@@ -240,7 +261,7 @@ fn help_template() -> String {
     }
     let _ = write!(
         template,
-        "\n{header}Options:{header:#}\n{{options}}{{after-help}}"
+        "{note}\n{header}Options:{header:#}\n{{options}}{{after-help}}"
     );
     template
 }
@@ -841,14 +862,53 @@ mod tests {
         assert_eq!(listed, verbs);
     }
 
+    /// The help or the error that clap prints for these arguments.
+    fn printed(arguments: &str) -> clap::Error {
+        let words = ["tidings"].into_iter().chain(arguments.split_whitespace());
+        let words: Vec<OsString> = words.map(OsString::from).collect();
+        parse(&mut command(), &words).unwrap_err()
+    }
+
+    fn listed_verbs(help: &str) -> Vec<&'static str> {
+        let verbs = VERB_GROUPS.iter().flat_map(|(_, names)| *names).copied();
+        verbs
+            .filter(|name| help.contains(&format!("\n  {name:<12}  ")))
+            .collect()
+    }
+
     #[test]
-    fn help_begins_with_the_verbs_of_everyday_use() {
-        let help = command().render_help().to_string();
-        let first_group = help.split("\n\n").nth(2).unwrap();
-        assert!(
-            first_group.starts_with("Everyday use:\n  incident "),
-            "{help}"
-        );
+    fn usual_help_lists_everyday_verbs_and_the_way_to_the_others() {
+        for arguments in ["", "-h", "--help", "help"] {
+            let help = printed(arguments).to_string();
+            assert!(help.starts_with("Find out why something"), "{help}");
+            assert!(help.contains("`tidings help --all`"), "{help}");
+            let listed = listed_verbs(&help);
+            assert_eq!(listed, VERB_GROUPS[0].1, "{help}");
+            assert!(listed.len() <= 12, "{help}");
+        }
+    }
+
+    #[test]
+    fn help_all_lists_every_verb_under_its_group() {
+        for arguments in ["help --all", "--addr h:1 help --all"] {
+            let printed = printed(arguments);
+            assert_eq!(printed.exit_code(), 0, "{printed}");
+            let help = printed.to_string();
+            let listed = listed_verbs(&help);
+            for (group, names) in VERB_GROUPS {
+                assert!(help.contains(&format!("\n{group}:\n")), "{help}");
+                assert!(names.iter().all(|name| listed.contains(name)), "{help}");
+            }
+        }
+        assert_eq!(printed("help stream --all").exit_code(), 2);
+    }
+
+    #[test]
+    fn verbs_outside_of_the_usual_help_have_help_and_are_suggested() {
+        let help = printed("help webhook").to_string();
+        assert!(help.contains("Usage: tidings webhook"), "{help}");
+        let error = printed("webhok").to_string();
+        assert!(error.contains("'webhook'"), "{error}");
     }
 
     #[test]

@@ -137,6 +137,16 @@ fn completions_exist_for_every_shell() {
 }
 
 #[test]
+fn help_lists_rare_commands_only_with_all() {
+    for (args, is_listed) in [(&["--help"][..], false), (&["help", "--all"], true)] {
+        let output = tidings(args);
+        assert!(output.status.success(), "{}", stderr(&output));
+        let help = String::from_utf8(output.stdout).unwrap();
+        assert_eq!(help.contains("force-leave"), is_listed, "{help}");
+    }
+}
+
+#[test]
 fn manual_pages_are_printed_and_written() {
     let output = tidings(&["man"]);
     assert!(String::from_utf8_lossy(&output.stdout).contains(".TH tidings 1"));
@@ -144,7 +154,12 @@ fn manual_pages_are_printed_and_written() {
     let out = directory.path().join("man1");
     let output = tidings(&["man", "--out", out.to_str().unwrap()]);
     assert!(output.status.success(), "{}", stderr(&output));
-    for page in ["tidings.1", "tidings-stream.1", "tidings-state-put.1"] {
+    for page in [
+        "tidings.1",
+        "tidings-stream.1",
+        "tidings-state-put.1",
+        "tidings-force-leave.1",
+    ] {
         assert!(out.join(page).is_file(), "{page}");
     }
 }
