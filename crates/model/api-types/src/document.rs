@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::{env, fs};
 
 use serde_json::Value;
+use tidings_text::markdown_tables::repeated_percent;
 
 use crate::openapi::{Api, reference};
 
@@ -52,6 +53,20 @@ fn committed_files_match_the_types() {
             "{file} is outdated: run `cargo xtask generate`"
         );
     }
+}
+
+#[test]
+fn page_explains_shared_parameters_and_errors_once() {
+    let page = reference::render(&document());
+    for text in [
+        "The time zone of times without one",
+        "There is no such inbox (no_inbox), or no such delivery",
+    ] {
+        assert_eq!(page.matches(text).count(), 1, "{text}");
+    }
+    // Parameters in the path, successful responses and very short rows repeat.
+    let percent = repeated_percent(&page);
+    assert!(percent < 8, "{percent} % of the words are in repeated rows");
 }
 
 #[test]

@@ -8,6 +8,7 @@
 //! - `secret_url` has the type of every address that can contain credentials. It never prints them.
 //! - `error_chain` formats an error with its sources on one line.
 //! - `line_splitter` splits the streams of Nomad and Kubernetes into lines.
+//! - `markdown_tables` writes the tables of the generated reference pages.
 //!
 //! # Invariants
 //!
@@ -19,6 +20,7 @@
 pub mod error_chain;
 pub mod go_format;
 pub mod line_splitter;
+pub mod markdown_tables;
 pub mod notation;
 pub mod secret_url;
 pub mod text_file;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
+use tidings_text::markdown_tables::{Row, SharedTables, anchor, table};
 
 const INTRODUCTION: &str = "\
 # HTTP reference
@@ -11,14 +12,13 @@ const INTRODUCTION: &str = "\
 
 This page has the same content as `GET /v1/openapi.json`. [HTTP API](http-api.md) explains the concepts.
 
-[Routes](#routes) · [Shared responses](#shared-responses) · [Response headers](#response-headers) · [Types](#types) · [Error codes](#error-codes)
+[Routes](#routes) · [Common parameters](#common-parameters) · [Shared responses](#shared-responses) · [Response headers](#response-headers) · [Types](#types) · [Error codes](#error-codes)
 
 ";
 /// An error that more operations have is listed once, instead of with each of them.
 const ERROR_REPEATS_MAX: usize = 12;
 
-/// The rows of a table. Their cells are Markdown.
-type Rows = Vec<Vec<String>>;
+const FIELD_COLUMNS: &[&str] = &["field", "type", "meaning"];
 
 /// The text of `docs/reference/http-reference.md`.
 pub(crate) fn render(document: &Value) -> String {
@@ -42,42 +42,71 @@ pub(crate) fn render(document: &Value) -> String {
     }
     shared.retain(|_, count| *count > ERROR_REPEATS_MAX);
 
+    let rows = operations
+        .iter()
+        .map(|(route, it)| (route.clone(), parameter_rows(it)));
+    let columns = &["parameter", "in", "type", "meaning"];
+    let parameters =
+        SharedTables::new("Parameter", columns, rows.collect(), |row| row[1] != "path");
+    let rows = operations.iter().map(|(route, operation)| {
+        let own = entries(&operation["responses"])
+            .filter(|(status, response)| !shared.contains_key(&(*status, description(response))));
+        let rows: Vec<Row> = own.map(|(status, it)| response_row(status, it)).collect();
+        (route.clone(), rows)
+    });
+    let columns = &["status", "body", "meaning"];
+    let responses = SharedTables::new("Error", columns, rows.collect(), |row| {
+        row[0].starts_with(['4', '5'])
+    });
+
     let mut page = format!("{INTRODUCTION}## Routes\n\n");
     let overview = operations.iter().map(|(route, operation)| {
         let link = format!("[`{route}`](#{})", anchor(route));
         vec![link, markdown(&operation["summary"])]
     });
-    page += &table(&["route", "purpose"], overview.collect());
+    page += &table(&["route", "purpose"], &overview.collect::<Vec<_>>());
     for (route, operation) in &operations {
-        page += &format!("### `{route}`\n\n{}", request(operation));
-        let own = entries(&operation["responses"])
-            .filter(|(status, response)| !shared.contains_key(&(*status, description(response))));
-        page += &responses(own);
+        page += &format!("### `{route}`\n\n");
+        page += &paragraph(&markdown(&operation["summary"]));
+        page += &paragraph(&description(operation));
+        page += &parameters.section(route);
+        if let Some(body) = operation.get("requestBody") {
+            page += &format!("Body: {}.\n\n{}", content_types(body), unnamed_types(body));
+        }
+        page += &responses.section(route);
+        page.extend(entries(&operation["responses"]).map(|(_, it)| unnamed_types(it)));
     }
 
-    page += "## Shared responses\n\nMany routes can also have these errors.\n\n";
+    page += "## Common parameters\n\nSeveral routes have these parameters. Each route links to those that it accepts.\n\n";
+    page += &parameters.common();
+    page += "## Shared responses\n\nMany routes can also have the errors of the first table. The errors below it apply to the routes that link to them.\n\n";
     let rows = shared
         .into_keys()
         .map(|(status, text)| vec![status.to_owned(), text]);
-    page += &table(&["status", "meaning"], rows.collect());
+    page += &table(&["status", "meaning"], &rows.collect::<Vec<_>>());
+    page += &responses.common();
     page += "## Response headers\n\n";
     let rows = headers
         .into_iter()
         .map(|(name, text)| vec![format!("`{name}`"), text]);
-    page += &table(&["header", "meaning"], rows.collect());
+    page += &table(&["header", "meaning"], &rows.collect::<Vec<_>>());
 
     page += "## Types\n\n";
     let schemas = &document["components"]["schemas"];
+    let rows = entries(schemas).map(|(name, it)| (name.to_owned(), field_rows(it)));
+    let fields = SharedTables::new("Field", FIELD_COLUMNS, rows.collect(), |_| true);
     for (name, schema) in entries(schemas) {
         page += &format!("### `{name}`\n\n{}", paragraph(&description(schema)));
-        page += &match field_table(schema) {
+        page += &match fields.section(name) {
             fields if fields.is_empty() => format!("Value: {}.\n\n", type_name(schema)),
             fields => fields,
         };
         let variants = alternatives(schema).filter(|it| it.get("description").is_some());
         let rows = variants.map(|it| vec![type_name(it), description(it)]);
-        page += &table(&["value", "meaning"], rows.collect());
+        page += &table(&["value", "meaning"], &rows.collect::<Vec<_>>());
     }
+
+    page += &fields.common();
 
     page += "## Error codes\n\nA code that ends in `_invalid` names the parameter or object that is invalid.\n\n";
     let rows = items(&schemas["ErrorCode"]["x-codes"]).map(|it| {
@@ -87,14 +116,11 @@ pub(crate) fn render(document: &Value) -> String {
             description(it),
         ]
     });
-    page += &table(&["code", "status", "meaning"], rows.collect());
+    page += &table(&["code", "status", "meaning"], &rows.collect::<Vec<_>>());
     format!("{}\n", page.trim_end())
 }
 
-/// The description, the parameters and the body of an operation.
-fn request(operation: &Value) -> String {
-    let mut text =
-        paragraph(&markdown(&operation["summary"])) + &paragraph(&description(operation));
+fn parameter_rows(operation: &Value) -> Vec<Row> {
     let rows = items(&operation["parameters"]).map(|parameter| {
         let schema = &parameter["schema"];
         vec![
@@ -104,28 +130,25 @@ fn request(operation: &Value) -> String {
             meaning(description(parameter), schema),
         ]
     });
-    text += &table(&["parameter", "in", "type", "meaning"], rows.collect());
-    if let Some(body) = operation.get("requestBody") {
-        text += &format!("Body: {}.\n\n", content_types(body));
-        text.extend(entries(&body["content"]).map(|(_, it)| field_table(&it["schema"])));
-    }
-    text
+    rows.collect()
 }
 
-/// A table of responses, and the fields of those whose type has no name.
-fn responses<'a>(responses: impl Iterator<Item = (&'a str, &'a Value)>) -> String {
-    let (mut rows, mut fields) = (Rows::new(), String::new());
-    for (status, response) in responses {
-        let mut text = description(response);
-        let headers = entries(&response["headers"]).map(|(name, _)| format!("`{name}`"));
-        let headers = headers.collect::<Vec<_>>().join(", ");
-        if !headers.is_empty() {
-            text += &format!(" [Headers](#response-headers): {headers}.");
-        }
-        rows.push(vec![status.to_owned(), content_types(response), text]);
-        fields.extend(entries(&response["content"]).map(|(_, it)| field_table(&it["schema"])));
+fn response_row(status: &str, response: &Value) -> Row {
+    let mut text = description(response);
+    let headers = entries(&response["headers"]).map(|(name, _)| format!("`{name}`"));
+    let headers = headers.collect::<Vec<_>>().join(", ");
+    if !headers.is_empty() {
+        text += &format!(" [Headers](#response-headers): {headers}.");
     }
-    table(&["status", "body", "meaning"], rows) + &fields
+    vec![status.to_owned(), content_types(response), text]
+}
+
+/// The fields of a body whose type has no name, with a table for each content type.
+fn unnamed_types(body: &Value) -> String {
+    let schemas = entries(&body["content"]).map(|(_, it)| &it["schema"]);
+    schemas
+        .map(|it| table(FIELD_COLUMNS, &field_rows(it)))
+        .collect()
 }
 
 fn content_types(body: &Value) -> String {
@@ -136,14 +159,14 @@ fn content_types(body: &Value) -> String {
     types.collect::<Vec<_>>().join("; ")
 }
 
-fn field_table(schema: &Value) -> String {
-    let mut rows = Rows::new();
+fn field_rows(schema: &Value) -> Vec<Row> {
+    let mut rows = Vec::new();
     add_fields(schema, "", &mut rows);
-    table(&["field", "type", "meaning"], rows)
+    rows
 }
 
 /// Adds a row for each field, and for the fields of nested objects whose type has no name.
-fn add_fields(schema: &Value, prefix: &str, rows: &mut Rows) {
+fn add_fields(schema: &Value, prefix: &str, rows: &mut Vec<Row>) {
     for (name, field) in entries(&schema["properties"]) {
         let is_required = items(&schema["required"]).any(|it| it == name);
         let optional = if is_required { "" } else { ", optional" };
@@ -234,34 +257,11 @@ fn literal(value: &Value) -> String {
     }
 }
 
-/// The anchor that GitHub gives a heading.
-fn anchor(heading: &str) -> String {
-    let anchor = heading.to_lowercase().replace(' ', "-");
-    anchor.replace(|c: char| !c.is_alphanumeric() && !"-_".contains(c), "")
-}
-
 fn paragraph(text: &str) -> String {
     match text {
         "" => String::new(),
         text => format!("{text}\n\n"),
     }
-}
-
-/// A table, or nothing if it has no rows.
-fn table(columns: &[&str], rows: Rows) -> String {
-    if rows.is_empty() {
-        return String::new();
-    }
-    let mut text = format!(
-        "| {} |\n|{}\n",
-        columns.join(" | "),
-        " --- |".repeat(columns.len())
-    );
-    for row in rows {
-        let cells: Vec<_> = row.iter().map(|cell| cell.replace('|', "\\|")).collect();
-        text += &format!("| {} |\n", cells.join(" | "));
-    }
-    text + "\n"
 }
 
 #[test]
