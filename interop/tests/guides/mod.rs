@@ -4,4 +4,4 @@ mod applications;
 mod deployment_files;
 mod examples;
 mod first_run;
-mod getting_started;
+mod publish_events;

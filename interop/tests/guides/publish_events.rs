@@ -1,4 +1,4 @@
-//! Runs the commands of `docs/tutorials/getting-started.md` and `docs/tutorials/investigate.md` as typed, except that servers use free ports.
+//! Runs the commands of `docs/tutorials/publish-events.md` and `docs/tutorials/investigate.md` as typed, except that servers use free ports.
 
 use std::fs::File;
 use std::os::unix::process::CommandExt as _;
@@ -175,10 +175,10 @@ impl Drop for Reader {
 }
 
 #[test]
-fn commands_of_getting_started_work_as_typed() -> Result<()> {
+fn commands_that_publish_events_work_as_typed() -> Result<()> {
     installed_program("/usr/bin/curl")?;
     installed_program("/usr/bin/python3")?;
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/tutorials/getting-started.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/tutorials/publish-events.md");
     let page = std::fs::read_to_string(page)?;
     let mut reader = Reader::new()?;
     for block in blocks(&page) {
