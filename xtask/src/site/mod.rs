@@ -16,6 +16,8 @@ use crate::workspace::Workspace;
 use files::write;
 
 const SUMMARY: &str = "docs/SUMMARY.md";
+/// Lists the decisions, which the table of contents leaves out.
+const DECISIONS: &str = "docs/decisions/README.md";
 const ICON: &str = "web/public/icon.svg";
 /// Replaces mdBook's copy of the first page, whose relative links would be wrong in the root folder.
 const INDEX: &str = r#"<!DOCTYPE html>
@@ -51,7 +53,7 @@ pub fn build(workspace: &Workspace) -> Result<PathBuf> {
     Ok(site)
 }
 
-/// Writes the folder that mdBook reads: its settings, and a copy of each page in the table of contents.
+/// Writes the folder that mdBook reads: its settings, and a copy of each page.
 fn collect_book(repository: &Path, book: &Path) -> Result<()> {
     if book.exists() {
         fs::remove_dir_all(book)?;
@@ -59,6 +61,8 @@ fn collect_book(repository: &Path, book: &Path) -> Result<()> {
     let summary = fs::read_to_string(repository.join(SUMMARY))?;
     // Its paths begin in `docs`, and mdBook's begin in the root of the repository.
     let summary = summary.replace("](", "](docs/").replace("](docs/../", "](");
+    let decisions = fs::read_to_string(repository.join(DECISIONS))?;
+    let summary = with_decisions(&summary, &decisions);
     let summary = format!("{summary}\n---\n\n[Table of contents]({SUMMARY})\n");
     for page in summary
         .split("](")
@@ -76,4 +80,32 @@ fn collect_book(repository: &Path, book: &Path) -> Result<()> {
         &book.join("theme/favicon.svg"),
         fs::read(repository.join(ICON))?,
     )
+}
+
+/// Inserts the decisions below the entry of their list, because mdBook builds only the pages of its summary.
+///
+/// The sidebar folds them away until the reader opens that entry.
+fn with_decisions(summary: &str, decisions: &str) -> String {
+    let entry = format!("]({DECISIONS})\n");
+    let mut entries = entry.clone();
+    for line in decisions.lines().filter(|line| line.starts_with("- [")) {
+        entries.push_str("  ");
+        entries.push_str(&line.replace("](", "](docs/decisions/"));
+        entries.push('\n');
+    }
+    summary.replace(&entry, &entries)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn decisions_are_nested_below_their_list() {
+        let summary = "- [Decisions](docs/decisions/README.md)\n- [Next](next.md)\n";
+        assert_eq!(
+            with_decisions(summary, "# Decisions\n\n- [One](one.md)\n"),
+            "- [Decisions](docs/decisions/README.md)\n  - [One](docs/decisions/one.md)\n- [Next](next.md)\n"
+        );
+    }
 }

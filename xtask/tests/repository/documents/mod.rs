@@ -115,16 +115,23 @@ fn relative_links_in_documents_have_a_target() -> Result<()> {
     Ok(())
 }
 
+/// The decisions are not for users, so they have a list of their own.
 #[test]
-fn table_of_contents_lists_every_page_once() -> Result<()> {
+fn table_of_contents_or_list_of_decisions_has_every_page_once() -> Result<()> {
     let docs = root().join("docs");
-    let summary = fs::read_to_string(docs.join("SUMMARY.md"))?;
+    let decisions = docs.join("decisions");
     let mut pages = Vec::new();
     find_files(&docs, &is_markdown, &mut pages)?;
     for page in pages.iter().filter(|page| !page.ends_with("SUMMARY.md")) {
-        let page = page.strip_prefix(&docs)?.display();
-        let links = summary.matches(&format!("]({page})")).count();
-        assert_eq!(links, 1, "docs/SUMMARY.md must list {page} once");
+        let (folder, list) = if page.starts_with(&decisions) && !page.ends_with("README.md") {
+            (&decisions, decisions.join("README.md"))
+        } else {
+            (&docs, docs.join("SUMMARY.md"))
+        };
+        let page = page.strip_prefix(folder)?.display();
+        let text = fs::read_to_string(&list)?;
+        let links = text.matches(&format!("]({page})")).count();
+        assert_eq!(links, 1, "{} must list {page} once", list.display());
     }
     Ok(())
 }
