@@ -21,6 +21,7 @@
 #include <string.h>
 #include <sys/random.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/uio.h>
 #include <sys/un.h>
 #include <time.h>
@@ -293,14 +294,34 @@ static void disconnect(const char *error) {
     prepend(&client.unsent, &client.retry);
 }
 
+/* Chooses the socket of an agent that this user started with --dev, if XDG_RUNTIME_DIR has one. */
+static bool choose_runtime_path(void) {
+    const char *directory = getenv("XDG_RUNTIME_DIR");
+    if (!directory || !directory[0])
+        return false;
+    int length = snprintf(client.path, sizeof client.path, "%s/tidings/events.sock", directory);
+    return length > 0 && length < (int)sizeof client.path && access(client.path, F_OK) == 0;
+}
+
+/* The same for the temporary directory. Any user can create a directory there, so its owner must match. */
+static bool choose_temporary_path(void) {
+    const char *shared = getenv("TMPDIR");
+    int length = snprintf(client.path, sizeof client.path, "%s/tidings-%lu/events.sock",
+                          shared && shared[0] ? shared : "/tmp", (unsigned long)geteuid());
+    if (length <= 0 || length >= (int)sizeof client.path)
+        return false;
+    char directory[sizeof client.path];
+    strcpy(directory, client.path);
+    directory[(size_t)length - strlen("/events.sock")] = '\0';
+    struct stat status;
+    return lstat(directory, &status) == 0 && S_ISDIR(status.st_mode) && status.st_uid == geteuid() &&
+           access(client.path, F_OK) == 0;
+}
+
 /* Chooses the default socket, or that of an agent which this user started with --dev if only that exists. */
 static void choose_path(void) {
-    const char *directory = getenv("XDG_RUNTIME_DIR");
-    char own[sizeof client.path];
-    int length = directory && directory[0] ? snprintf(own, sizeof own, "%s/tidings/events.sock", directory) : 0;
-    bool is_own = length > 0 && length < (int)sizeof own && access(TIDINGS_SOCKET_DEFAULT, F_OK) != 0 &&
-                  access(own, F_OK) == 0;
-    strcpy(client.path, is_own ? own : TIDINGS_SOCKET_DEFAULT);
+    if (access(TIDINGS_SOCKET_DEFAULT, F_OK) == 0 || !(choose_runtime_path() || choose_temporary_path()))
+        strcpy(client.path, TIDINGS_SOCKET_DEFAULT);
 }
 
 static void connect_agent(struct sender *sender, long long now) {

@@ -107,10 +107,18 @@ func (emitter *Emitter) path() string {
 	if path := os.Getenv("TIDINGS_SOCKET"); path != "" {
 		return path
 	}
-	if directory := os.Getenv("XDG_RUNTIME_DIR"); directory != "" && !exists(SocketDefault) {
+	if exists(SocketDefault) {
+		return SocketDefault
+	}
+	if directory := os.Getenv("XDG_RUNTIME_DIR"); directory != "" {
 		if own := filepath.Join(directory, userSocket); exists(own) {
 			return own
 		}
+	}
+	// Any user can create a directory of this name, so its owner must match.
+	private := filepath.Join(os.TempDir(), fmt.Sprintf("tidings-%d", os.Geteuid()))
+	if own := filepath.Join(private, "events.sock"); isOwnDirectory(private) && exists(own) {
+		return own
 	}
 	return SocketDefault
 }

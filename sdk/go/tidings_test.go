@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"errors"
+	"fmt"
 	"io"
 	"log"
 	"log/slog"
@@ -124,6 +125,29 @@ func TestSocketOfADevelopmentServerIsFound(t *testing.T) {
 	defer emitter.Close()
 	if index, err := emitter.Emit(contextWithTimeout(t, timeout), Event{Topic: "Test", Type: "T"}); err != nil || index != 1 {
 		t.Fatalf("%d %v", index, err)
+	}
+}
+
+func TestSocketInTheTemporaryDirectoryIsFoundButNotThroughALink(t *testing.T) {
+	if exists(SocketDefault) {
+		t.Skip("this machine has an agent")
+	}
+	shared, other := t.TempDir(), t.TempDir()
+	t.Setenv("TIDINGS_SOCKET", "")
+	t.Setenv("XDG_RUNTIME_DIR", "")
+	t.Setenv("TMPDIR", shared)
+	private := filepath.Join(shared, fmt.Sprintf("tidings-%d", os.Geteuid()))
+	if err := errors.Join(os.WriteFile(filepath.Join(other, "events.sock"), nil, 0o600), os.Symlink(other, private)); err != nil {
+		t.Fatal(err)
+	}
+	if path := new(Emitter).path(); path != SocketDefault {
+		t.Fatal(path)
+	}
+	if err := errors.Join(os.Remove(private), os.Rename(other, private)); err != nil {
+		t.Fatal(err)
+	}
+	if path := new(Emitter).path(); path != filepath.Join(private, "events.sock") {
+		t.Fatal(path)
 	}
 }
 

@@ -1,20 +1,24 @@
-//! Runs the commands of `docs/tutorials/publish-events.md` and `docs/tutorials/investigate.md` as typed, except that servers use free ports.
+//! Runs the commands of `docs/tutorials/publish-events.md` and `docs/tutorials/investigate.md` as typed.
+//!
+//! The reader is not root, and has no runtime directory. Namespaces keep the default ports and sockets free.
 
 use std::fs::File;
+use std::io::{BufRead as _, BufReader};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::{Pid, Signal, geteuid, kill_process_group};
 use tidings_interop::process::{self, PROGRAM_TIMEOUT};
-use tidings_interop::{installed_program, tidings};
+use tidings_interop::{installed_program, missing_requirement, tidings};
 
-/// The page's address of the server, without `http://` or `https://`.
-const SERVER: &str = "127.0.0.1:7480";
-/// The page's address of the receiver of webhooks.
-const RECEIVER: &str = "127.0.0.1:9000";
+/// The user and the group of the reader if the test runs as root: `nobody`.
+const NOBODY: u32 = 65534;
+/// Prepares new namespaces, and keeps them until its standard input closes.
+const KEEP_NAMESPACES: &str =
+    "mount -t tmpfs -o ro tmpfs /run; /usr/sbin/ip link set lo up; echo ready; read -r line";
 
 /// Delay between checks of a condition.
 const POLL: Duration = Duration::from_millis(10);
@@ -34,13 +38,61 @@ fn blocks(page: &str) -> impl Iterator<Item = &str> {
     blocks.filter_map(|rest| rest.split("```").next())
 }
 
+/// A loopback network and an empty `/run`, which no other agent uses.
+struct Namespaces {
+    keeper: Child,
+}
+
+impl Namespaces {
+    fn new() -> Result<Namespaces> {
+        installed_program("/usr/sbin/ip")?;
+        let mut command = Command::new(installed_program("/usr/bin/unshare")?);
+        if !geteuid().is_root() {
+            command.args(["--user", "--map-current-user", "--keep-caps"]);
+        }
+        command.args(["--net", "--mount", "sh", "-ec", KEEP_NAMESPACES]);
+        let keeper = command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut namespaces = Namespaces {
+            keeper: keeper.spawn()?,
+        };
+        let output = namespaces.keeper.stdout.take();
+        let mut line = String::new();
+        BufReader::new(output.context("standard output is piped")?).read_line(&mut line)?;
+        if line.is_empty() {
+            return Err(missing_requirement("root"));
+        }
+        Ok(namespaces)
+    }
+
+    /// A command that runs its arguments in the namespaces, as a user who is not root.
+    fn enter(&self) -> Command {
+        let mut command = Command::new("/usr/bin/nsenter");
+        command.args([
+            "--net",
+            "--mount",
+            &format!("--target={}", self.keeper.id()),
+        ]);
+        if geteuid().is_root() {
+            command.args([format!("--setuid={NOBODY}"), format!("--setgid={NOBODY}")]);
+        } else {
+            command.args(["--user", "--preserve-credentials"]);
+        }
+        command
+    }
+}
+
+impl Drop for Namespaces {
+    fn drop(&mut self) {
+        // Closes its standard input first. Fails if it has already exited.
+        let _ = self.keeper.wait();
+    }
+}
+
 /// A reader of the page, with the terminals that run something.
 struct Reader {
+    namespaces: Namespaces,
     folder: tempfile::TempDir,
     running: Vec<Running>,
-    server: String,
-    socket: String,
-    receiver: String,
 }
 
 struct Running {
@@ -51,35 +103,36 @@ struct Running {
 
 impl Reader {
     fn new() -> Result<Reader> {
-        let folder = tempfile::tempdir()?;
-        std::os::unix::fs::symlink(tidings()?, folder.path().join("tidings"))?;
+        // The reader may have no access to the test's `TMPDIR`, or to the folder of the program.
+        let folder = tempfile::tempdir_in("/tmp")?;
+        let (built, program) = (tidings()?, folder.path().join("tidings"));
+        if std::fs::hard_link(&built, &program).is_err() {
+            // Not `fs::copy`: a process that another test forks would inherit the open file, which then cannot run.
+            let copied = process::output(Command::new("cp").arg(&built).arg(&program))?;
+            ensure!(
+                copied.status.success(),
+                "cannot copy the program: {copied:?}"
+            );
+        }
+        if geteuid().is_root() {
+            std::os::unix::fs::chown(folder.path(), Some(NOBODY), Some(NOBODY))?;
+        }
         Ok(Reader {
+            namespaces: Namespaces::new()?,
             folder,
             running: Vec::new(),
-            server: String::new(),
-            socket: String::new(),
-            receiver: String::new(),
         })
     }
 
     fn shell(&self, block: &str) -> Command {
-        let block = block
-            .replace(&format!("http://{SERVER}"), &self.server)
-            .replace(&format!("https://{SERVER}"), &self.server)
-            .replace(RECEIVER, &self.receiver)
-            .replace("tidings listen", "tidings listen 127.0.0.1:0");
         let folder = self.folder.path();
-        let path = std::env::var("PATH").unwrap_or_default();
-        let mut command = Command::new("bash");
+        let mut command = self.namespaces.enter();
         command
-            .args(["-e", "-o", "pipefail", "-c", &block])
-            .current_dir(folder)
-            .env("PATH", format!("{}:{path}", folder.display()))
-            .env("TIDINGS_ADDR", &self.server)
-            .env("TIDINGS_SOCKET", &self.socket)
-            .env("TIDINGS_HTTP_ADDRESS", "127.0.0.1:0")
-            .env("TIDINGS_SERF_BIND", "127.0.0.1:0")
-            .env("TIDINGS_SERF_RPC_ADDR", "127.0.0.1:0")
+            .args(["env", "--chdir"])
+            .arg(folder)
+            .args(["bash", "-e", "-o", "pipefail", "-c", block])
+            .env_clear()
+            .env("PATH", format!("{}:/usr/bin:/bin", folder.display()))
             .env("TMPDIR", folder)
             .env("TIDINGS_NODE_NAME", "laptop")
             .env("TZ", "UTC")
@@ -100,8 +153,7 @@ impl Reader {
         let Some((_, first_output)) = RUNNING.iter().find(|(command, _)| *command == last) else {
             return self.output(block).map(drop);
         };
-        let is_agent = last.starts_with("tidings agent");
-        if is_agent {
+        if last.starts_with("tidings agent") {
             self.stop_all();
         }
         let output = self
@@ -116,25 +168,11 @@ impl Reader {
             child: command.process_group(0).spawn()?,
             output,
         });
-        let printed = self.await_output(last, first_output)?;
-        let after = |start: &str| {
-            let rest = printed.split_once(start).map(|(_, rest)| rest);
-            let word = rest.and_then(|rest| rest.split_whitespace().next());
-            word.map(str::to_owned)
-        };
-        if is_agent {
-            self.server = after("HTTP  ").context("the banner has no address")?;
-            self.socket = after("sock  ").context("the banner has no socket")?;
-        }
-        if last == "tidings listen" {
-            let url = after("listening on http://").context("no address")?;
-            self.receiver = url.trim_end_matches(['/', ';']).to_owned();
-        }
-        Ok(())
+        self.await_output(last, first_output)
     }
 
-    /// Waits until a running command has printed a line with this text, and returns its complete lines.
-    fn await_output(&mut self, command: &str, expected: &str) -> Result<String> {
+    /// Waits until a running command has printed a line with this text.
+    fn await_output(&mut self, command: &str, expected: &str) -> Result<()> {
         let mut all = self.running.iter_mut();
         let running = all.rfind(|running| running.command == command);
         let running = running.with_context(|| format!("{command} does not run"))?;
@@ -145,7 +183,7 @@ impl Reader {
             // A program can write one line in several pieces.
             let (lines, _) = printed.rsplit_once('\n').unwrap_or_default();
             if lines.contains(expected) {
-                return Ok(lines.to_owned());
+                return Ok(());
             }
             if started.elapsed() > PROGRAM_TIMEOUT || running.child.try_wait()?.is_some() {
                 bail!("{command} did not print {expected:?}, but: {printed}");
@@ -181,6 +219,7 @@ fn commands_that_publish_events_work_as_typed() -> Result<()> {
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/tutorials/publish-events.md");
     let page = std::fs::read_to_string(page)?;
     let mut reader = Reader::new()?;
+    ensure!(reader.output("id -u")? != "0\n", "the reader is root");
     for block in blocks(&page) {
         reader.run(block)?;
         if block.contains("webhook add") {

@@ -46,6 +46,18 @@ class WithAgent(unittest.TestCase):
             self.assertEqual(emitter.emit("Test", "Told"), 1)
             self.assertEqual(emitter.path, str(self.agent.folder / "tidings/events.sock"))
 
+    def test_socket_in_the_temporary_directory_is_found_but_not_through_a_link(self) -> None:
+        private = self.agent.folder / f"tidings-{os.geteuid()}"
+        variables = {"TMPDIR": str(self.agent.folder), "XDG_RUNTIME_DIR": "", "TIDINGS_SOCKET": ""}
+        default = unittest.mock.patch.object(sys.modules["tidings._emitter"], "SOCKET", "/tmp/no-such-socket")
+        with default, unittest.mock.patch.dict(os.environ, variables), tidings.Emitter(timeout=TIMEOUT) as emitter:
+            private.symlink_to(self.agent.folder)
+            self.assertEqual(emitter.path, "/tmp/no-such-socket")
+            private.unlink()
+            private.mkdir()
+            (private / "events.sock").symlink_to(self.agent.socket)
+            self.assertEqual(emitter.emit("Test", "Told"), 1)
+
     def test_killed_agent_records_each_event_once(self) -> None:
         def publish() -> None:
             for _ in range(200):

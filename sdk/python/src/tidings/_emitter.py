@@ -8,10 +8,11 @@ import logging
 import os
 import secrets
 import socket
+import stat
 import threading
 import time
 import weakref
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from datetime import datetime, timezone
 from typing import Any
 
@@ -33,6 +34,22 @@ _EVENTS_IN_FLIGHT = 256
 #: First and longest delay before a retry, in seconds.
 _RETRY_DELAY = 0.05
 _RETRY_DELAY_MAX = 1.0
+
+
+def _default_sockets() -> Iterator[str]:
+    """The paths at which an agent may listen, in the order of preference."""
+    yield SOCKET
+    runtime = os.environ.get("XDG_RUNTIME_DIR")
+    if runtime:
+        yield os.path.join(runtime, _USER_SOCKET)
+    private = os.path.join(os.environ.get("TMPDIR") or "/tmp", f"tidings-{os.geteuid()}")
+    try:
+        status = os.lstat(private)
+    except OSError:
+        return
+    # Any user can create a directory of this name, so its owner must match.
+    if stat.S_ISDIR(status.st_mode) and status.st_uid == os.geteuid():
+        yield os.path.join(private, "events.sock")
 
 
 class Emitter:
@@ -152,12 +169,7 @@ class Emitter:
         path = self._path or os.environ.get("TIDINGS_SOCKET")
         if path:
             return path
-        directory = os.environ.get("XDG_RUNTIME_DIR")
-        if directory and not os.path.exists(SOCKET):
-            own = os.path.join(directory, _USER_SOCKET)
-            if os.path.exists(own):
-                return own
-        return SOCKET
+        return next((path for path in _default_sockets() if os.path.exists(path)), SOCKET)
 
     def _connect(self, deadline: float) -> socket.socket:
         if self._connection is None:

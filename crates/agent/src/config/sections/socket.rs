@@ -10,8 +10,8 @@ section! {
         /// `node.data_dir` than the default uses `events.sock` in that directory instead. If the agent cannot create
         /// this socket, it logs a warning and starts without it. `off` as the only entry disables the sockets. If no
         /// path is set, `tidings agent --dev` at the default HTTP address also listens at `/run/tidings/events.sock`,
-        /// or at `$XDG_RUNTIME_DIR/tidings/events.sock` if it cannot create the first. Programs for Gluster's original
-        /// design need `/var/run/gluster/events.sock`.
+        /// or else at `$XDG_RUNTIME_DIR/tidings/events.sock`, or else at `/tmp/tidings-UID/events.sock`. Programs for
+        /// Gluster's original design need `/var/run/gluster/events.sock`.
         #[setting(PATHS, flag("--socket"))]
         paths: Vec<String> = Vec::new(),
         /// Group whose members may publish events at the sockets, by name or number. Apart from

@@ -1,6 +1,7 @@
 //! The Unix sockets at which programs on this machine publish events.
 
 mod metrics;
+mod private_directory;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -20,7 +21,7 @@ use metrics::SocketMetrics;
 const PATH: &str = "/run/tidings/events.sock";
 /// Where clients look in `XDG_RUNTIME_DIR` if that does not exist: the socket of an agent that this user started.
 const USER_PATH: &str = "tidings/events.sock";
-/// Name of the socket in any other data directory.
+/// Name of the socket in any other directory.
 const FILE: &str = "events.sock";
 /// The value of `socket.paths` that disables the sockets.
 const OFF: &str = "off";
@@ -74,7 +75,7 @@ impl EventsSockets {
                 if config.http.free_port_when_taken && http == HTTP_ADDRESS_DEFAULT {
                     // Another agent may use these paths, or this user may not create them. The banner then names the
                     // variable that selects the socket.
-                    sockets.extend(client_paths().iter().find_map(|path| bind(path).ok()));
+                    sockets.extend(client_paths().find_map(|path| bind(&path).ok()));
                 }
                 Ok(EventsSockets(sockets))
             }
@@ -116,11 +117,20 @@ impl EventsSockets {
     }
 }
 
-/// The paths at which clients look for an agent.
-fn client_paths() -> Vec<PathBuf> {
-    let user = std::env::var_os("XDG_RUNTIME_DIR").filter(|directory| !directory.is_empty());
-    let user = user.map(|directory| Path::new(&directory).join(USER_PATH));
-    std::iter::once(PathBuf::from(PATH)).chain(user).collect()
+/// The paths at which clients look for an agent, in their order. The directory of the last one is created only if the
+/// iterator gets that far.
+fn client_paths() -> impl Iterator<Item = PathBuf> {
+    let directory = |name: &str| {
+        let value = std::env::var_os(name).filter(|value| !value.is_empty());
+        value.map(PathBuf::from)
+    };
+    let runtime = directory("XDG_RUNTIME_DIR").map(|runtime| runtime.join(USER_PATH));
+    // Only a login session has a runtime directory: a shell in a container or after `su` has none.
+    let temporary = directory("TMPDIR").unwrap_or_else(|| PathBuf::from("/tmp"));
+    let private = std::iter::once_with(move || private_directory::create_in(&temporary));
+    std::iter::once(PathBuf::from(PATH))
+        .chain(runtime)
+        .chain(private.flatten().map(|private| private.join(FILE)))
 }
 
 impl RunningSockets {

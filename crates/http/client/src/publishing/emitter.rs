@@ -1,6 +1,7 @@
 //! Publishes events through the local socket of this machine's agent, without address or token.
 
 use std::io;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -60,22 +61,42 @@ pub enum EmitError {
     },
 }
 
+/// Socket of an agent that the user started without a runtime directory.
+///
+/// Any user can create a directory of that name in `shared`, and would then receive the events. So its owner must match.
+fn private_socket(shared: &Path) -> Option<PathBuf> {
+    let user = rustix::process::geteuid().as_raw();
+    let directory = shared.join(format!("tidings-{user}"));
+    let metadata = std::fs::symlink_metadata(&directory).ok()?;
+    (metadata.is_dir() && metadata.uid() == user).then(|| directory.join("events.sock"))
+}
+
 impl Emitter {
     /// Default path of an agent's socket.
     pub const SOCKET_DEFAULT: &str = "/run/tidings/events.sock";
 
     /// Path from the environment variable `TIDINGS_SOCKET`, or the default. If the default does not exist, but this user
-    /// has started an agent with `--dev`, the path of that: `tidings/events.sock` in `XDG_RUNTIME_DIR`.
+    /// has started an agent with `--dev`, the path of that: `tidings/events.sock` in `XDG_RUNTIME_DIR`, or
+    /// `tidings-UID/events.sock` in `TMPDIR` or `/tmp`.
     pub fn socket_from_env() -> PathBuf {
-        let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty());
+        let variable = |name: &str| {
+            let value = std::env::var_os(name).filter(|value| !value.is_empty());
+            value.map(PathBuf::from)
+        };
         if let Some(path) = variable("TIDINGS_SOCKET") {
-            return PathBuf::from(path);
+            return path;
         }
         let default = PathBuf::from(Emitter::SOCKET_DEFAULT);
-        match variable("XDG_RUNTIME_DIR").map(|path| Path::new(&path).join(USER_SOCKET)) {
-            Some(path) if !default.exists() && path.exists() => path,
-            _ => default,
+        if default.exists() {
+            return default;
         }
+        let runtime = variable("XDG_RUNTIME_DIR").map(|runtime| runtime.join(USER_SOCKET));
+        let temporary = variable("TMPDIR").unwrap_or_else(|| PathBuf::from("/tmp"));
+        runtime
+            .into_iter()
+            .chain(private_socket(&temporary))
+            .find(|path| path.exists())
+            .unwrap_or(default)
     }
 
     /// Creates an emitter that retries for `retry_time` while the agent is stopped or busy.
