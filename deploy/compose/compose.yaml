@@ -6,7 +6,8 @@
 #     docker compose exec s1 tidings server list
 #
 # Expects the image tidings:1.0.0, or the one in TIDINGS_IMAGE: it has the program `tidings` in its PATH, and its user
-# owns /var/lib/tidings. `cargo xtask dist` builds it. For production, run each server on a machine of its own.
+# owns /var/lib/tidings. The repository's Dockerfile builds it, and so does `cargo xtask dist`.
+# For production, run each server on a machine of its own.
 
 name: tidings
 

@@ -1,5 +1,5 @@
-# Expects an image with the program `tidings` in its PATH, as `cargo xtask dist` builds it. Push it to a registry that the
-# nodes can reach.
+# Expects an image with the program `tidings` in its PATH, as the repository's Dockerfile or `cargo xtask dist` builds it.
+# Push it to a registry that the nodes can reach.
 image:
   repository: tidings
   tag: ""                  # the version of the chart's program

@@ -2,6 +2,8 @@
 //!
 //! The file has the format of `docker save`. Podman reads OCI archives too, but would ignore the health check in them.
 //! The layer is compressed, not the file: not every program reads compressed files.
+//!
+//! The repository's `Dockerfile` builds the same image from the sources. A test compares the two, so change both.
 
 use std::fs;
 use std::path::{Path, PathBuf};

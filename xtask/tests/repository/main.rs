@@ -1,6 +1,7 @@
 //! Checks of the repository as a whole.
 
 mod built_commit;
+mod dockerfile;
 mod documents;
 mod files;
 mod linting_compiler;

@@ -1,6 +1,8 @@
-//! The packages of `cargo xtask dist`: a small Linux system and a container run them as users would.
+//! The packages of `cargo xtask dist`, and the `Dockerfile`: a small Linux system and a container run them as users would.
 //!
 //! Every agent runs in a network namespace of its own, so that it can use the ports of its default configuration.
+
+mod dockerfile;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -193,39 +195,56 @@ fn linux_packages_run_on_a_clean_system() -> Result<()> {
     run_isolated(IN_CLEAN_SYSTEM, &[root.path()])
 }
 
-/// Checks the image's command, user and health check.
+/// An unpacked container image with one layer.
+struct Image {
+    /// The configuration of its containers.
+    config: Value,
+    /// Its file system.
+    root: PathBuf,
+}
+
+impl Image {
+    /// Unpacks a file in the format of `docker save` into a folder.
+    fn unpack(archive: &str, folder: &Path) -> Result<Image> {
+        unpack(archive, folder)?;
+        let read = |name: &str| -> Result<Value> {
+            Ok(serde_json::from_slice(&fs::read(folder.join(name))?)?)
+        };
+        let manifest = read("manifest.json")?;
+        let config = read(manifest[0]["Config"].as_str().context("no configuration")?)?;
+        let root = folder.join("root");
+        let layer = manifest[0]["Layers"][0].as_str().context("no layer")?;
+        unpack(&folder.join(layer).display().to_string(), &root)?;
+        let config = config["config"].clone();
+        Ok(Image { config, root })
+    }
+
+    /// Runs its command and its health check as its user.
+    fn run(&self) -> Result<()> {
+        let config = &self.config;
+        assert_eq!(config["Entrypoint"][0], "/usr/bin/tidings");
+        assert_eq!(config["Cmd"][0], "agent");
+        let user = config["User"].as_str().context("no user")?;
+        let mut arguments = vec![self.root.display().to_string(), user.to_owned()];
+        let health = config["Healthcheck"]["Test"]
+            .as_array()
+            .context("no health check")?;
+        arguments.extend(
+            health
+                .iter()
+                .skip(1)
+                .filter_map(|it| Some(it.as_str()?.to_owned())),
+        );
+        run_isolated(IN_CONTAINER, &arguments)
+    }
+}
+
 #[test]
 fn image_runs_without_its_host() -> Result<()> {
     require_root()?;
     let packages = real_packages()?;
     let folder = tempfile::tempdir()?;
-    unpack(&find(packages.path(), "-image.tar")?, folder.path())?;
-    let read = |name: &str| -> Result<Value> {
-        Ok(serde_json::from_slice(&fs::read(
-            folder.path().join(name),
-        )?)?)
-    };
-    let manifest = read("manifest.json")?;
-    let config = read(manifest[0]["Config"].as_str().context("no configuration")?)?;
-    let root = folder.path().join("root");
-    let layer = manifest[0]["Layers"][0].as_str().context("no layer")?;
-    unpack(&folder.path().join(layer).display().to_string(), &root)?;
-
-    let config = &config["config"];
-    assert_eq!(config["Entrypoint"][0], "/usr/bin/tidings");
-    assert_eq!(config["Cmd"][0], "agent");
-    let user = config["User"].as_str().context("no user")?;
-    let mut arguments = vec![root.display().to_string(), user.to_owned()];
-    let health = config["Healthcheck"]["Test"]
-        .as_array()
-        .context("no health check")?;
-    arguments.extend(
-        health
-            .iter()
-            .skip(1)
-            .filter_map(|it| Some(it.as_str()?.to_owned())),
-    );
-    run_isolated(IN_CONTAINER, &arguments)
+    Image::unpack(&find(packages.path(), "-image.tar")?, folder.path())?.run()
 }
 
 #[test]
