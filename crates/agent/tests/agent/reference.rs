@@ -14,7 +14,7 @@ fn check_file(path: &str, expected: &str, split: impl Fn(&str) -> (String, Strin
         .join(path);
     let text = fs::read_to_string(&file).unwrap_or_default();
     let (before, found, after) = split(&text);
-    if std::env::var_os("TIDINGS_WRITE_REFERENCE").is_some() {
+    if found != expected && std::env::var_os("TIDINGS_WRITE_REFERENCE").is_some() {
         fs::write(&file, format!("{before}{expected}{after}")).expect("the file is writable");
         return;
     }

@@ -45,7 +45,9 @@ fn committed_files_match_the_types() {
         ),
     ] {
         let path = format!("{}/{file}", env!("CARGO_MANIFEST_DIR"));
-        if env::var_os("TIDINGS_WRITE_REFERENCE").is_some() {
+        // Writing an unchanged `openapi.json` would make cargo compile nearly all crates again.
+        let is_current = fs::read_to_string(&path).is_ok_and(|text| text == derived);
+        if !is_current && env::var_os("TIDINGS_WRITE_REFERENCE").is_some() {
             fs::write(&path, &derived).unwrap();
         }
         assert!(
