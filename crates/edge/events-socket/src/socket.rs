@@ -1,9 +1,9 @@
 use std::future::Future;
 use std::path::Path;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use tokio::net::{UnixListener, UnixStream};
 use tokio_util::task::TaskTracker;
 use tracing::{debug, warn};
@@ -63,7 +63,20 @@ impl EventsSocket {
 
     /// Accepts events until `shutdown` completes. Then it deletes the socket's file and waits for the responses to
     /// submitted events.
-    pub async fn run(self, sink: Arc<dyn EventSink>, shutdown: impl Future<Output = ()>) {
+    pub async fn run(self, sink: Arc<dyn EventSink>, shutdown: impl Future<Output = ()> + Send) {
+        self.run_boxed(sink, Box::pin(shutdown)).await;
+    }
+
+    /// Neither generic nor `async`, so that connections are compiled in this crate, which is optimised for speed.
+    fn run_boxed<'a>(
+        self,
+        sink: Arc<dyn EventSink>,
+        shutdown: BoxFuture<'a, ()>,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(self.accept(sink, shutdown))
+    }
+
+    async fn accept(self, sink: Arc<dyn EventSink>, mut shutdown: BoxFuture<'_, ()>) {
         let EventsSocket {
             listener,
             file,
@@ -72,7 +85,6 @@ impl EventsSocket {
         } = self;
         let shared = Arc::new(Shared::new(config, counters, sink));
         let connections = TaskTracker::new();
-        let mut shutdown = pin!(shutdown);
         loop {
             let accepted = tokio::select! {
                 () = &mut shutdown => break,

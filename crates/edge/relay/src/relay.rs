@@ -79,7 +79,12 @@ impl Relay {
     ///
     /// # Errors
     /// The spool or the configuration is unusable. Transactions in the spool are not lost.
-    pub async fn start(config: RelayConfig) -> Result<Relay, RelayError> {
+    pub fn start(config: RelayConfig) -> BoxFuture<'static, Result<Relay, RelayError>> {
+        // Boxed, so that the forwarder is compiled in this crate, which is optimised for speed.
+        Box::pin(Relay::open(config))
+    }
+
+    async fn open(config: RelayConfig) -> Result<Relay, RelayError> {
         let servers = Servers::new(&config)?;
         let stop = CancellationToken::new();
         if let Some(find_servers) = &config.find_servers {

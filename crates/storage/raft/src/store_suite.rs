@@ -147,7 +147,7 @@ impl StoreBuilder<TypeConfig, LogStartingLate, Machine, Guard> for OnDisk {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn storage_passes_openraft_test_suite() {
     Suite::test_all(OnDisk).await.unwrap();
 }

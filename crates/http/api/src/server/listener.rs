@@ -88,7 +88,11 @@ impl ApiServer {
         config: ApiConfig,
         shared: &ApiShared,
     ) -> ApiServer {
-        let app = Arc::new(App::new(backend.into(), config, shared));
+        ApiServer::for_app(Arc::new(App::new(backend.into(), config, shared)))
+    }
+
+    /// Not generic, so that the layers are compiled in this crate, which is optimised for speed.
+    fn for_app(app: Arc<App>) -> ApiServer {
         let mut router = router(&app);
         if !app.config.http.trusted_proxies.is_empty() {
             router = router.layer(from_fn_with_state(Arc::clone(&app), identify_client));

@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use axum::body::Body;
+use axum::extract::Request;
 use axum::handler::Handler;
 use axum::response::Response;
 use axum::routing::{self, MethodFilter, MethodRouter};
+use futures_util::future::BoxFuture;
 use http::{HeaderMap, Method, Uri};
 use tidings_api_types::nomad::ENDPOINTS;
 
@@ -187,8 +189,15 @@ fn route<T: 'static>(
     method: Method,
     path: &'static str,
     action: Action,
-    handler: impl Handler<T, Arc<App>>,
+    handler: impl Handler<T, Arc<App>, Future = BoxFuture<'static, Response>>,
 ) -> Route {
+    let handler = BoxedHandler(Arc::new(move |request, app| {
+        handler.clone().call(request, app)
+    }));
+    route_to(method, path, action, handler)
+}
+
+fn route_to(method: Method, path: &'static str, action: Action, handler: BoxedHandler) -> Route {
     let filter = MethodFilter::try_from(method.clone()).expect("routes have standard methods");
     Route {
         method,
@@ -196,6 +205,18 @@ fn route<T: 'static>(
         action,
         handler: routing::on(filter, handler),
         needs_server: true,
+    }
+}
+
+/// A handler of any type. Without it, axum's services and layers would be compiled again for each route.
+#[derive(Clone)]
+struct BoxedHandler(Arc<dyn Fn(Request, Arc<App>) -> BoxFuture<'static, Response> + Send + Sync>);
+
+impl Handler<(), Arc<App>> for BoxedHandler {
+    type Future = BoxFuture<'static, Response>;
+
+    fn call(self, request: Request, app: Arc<App>) -> Self::Future {
+        (self.0)(request, app)
     }
 }
 

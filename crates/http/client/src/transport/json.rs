@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use reqwest::Method;
 use reqwest::header::{CONTENT_TYPE, HeaderMap};
 use serde::Serialize;
@@ -32,8 +33,8 @@ impl Client {
         query: &str,
         extra: Duration,
     ) -> Result<(HeaderMap, T), ClientError> {
-        let ask = |server: ServerClient| async move { server.read(path, query, extra).await };
-        self.try_servers(ask).await
+        let (server, headers, body) = self.exchange(Method::GET, path, query, None, extra).await?;
+        Ok((headers, server.decode(&body)?))
     }
 
     pub(crate) async fn get_json<T: DeserializeOwned>(
@@ -76,6 +77,22 @@ impl Client {
         query: &str,
         body: Option<&Value>,
     ) -> Result<T, ClientError> {
+        let (server, _, body) = self
+            .exchange(method, path, query, body, WAITING_EXTRA)
+            .await?;
+        server.decode(&body)
+    }
+
+    /// Returns the server that has responded, and its response. Not generic, so that the retries are compiled once for
+    /// all types of responses.
+    async fn exchange(
+        &self,
+        method: Method,
+        path: &[&str],
+        query: &str,
+        body: Option<&Value>,
+        extra: Duration,
+    ) -> Result<(ServerClient, HeaderMap, Bytes), ClientError> {
         let ask = |server: ServerClient| {
             let mut request = server.request(method.clone(), server.url(path, query));
             if let Some(body) = body {
@@ -84,8 +101,8 @@ impl Client {
                     .body(body.to_string());
             }
             async move {
-                let (_, body) = server.exchange(request, WAITING_EXTRA).await?;
-                server.decode(&body)
+                let (headers, body) = server.exchange(request, extra).await?;
+                Ok((server, headers, body))
             }
         };
         self.try_servers(ask).await

@@ -36,6 +36,7 @@ pub(crate) use membership::identity_writer::IdentityWriter;
 pub(crate) use membership::leader_tasks::LeaderTasks;
 pub(crate) use membership::leadership::Leadership;
 pub(crate) use membership::removal_detector::RemovalDetector;
+pub(crate) use network::Network;
 pub(crate) use service::PeerService;
 pub(crate) use snapshot_transfer::{SegmentRecord, SnapshotReceiver};
 pub(crate) use wire::message::{

@@ -16,7 +16,7 @@ use tidings_pacing::warn_rarely;
 
 use super::{
     connection::CallError,
-    link::{Link, Links, ServerLinks},
+    link::{Links, ServerLinks},
     snapshot_transfer,
     wire::{
         convert,
@@ -47,52 +47,71 @@ type AppendResponses<'s> = std::pin::Pin<
     >,
 >;
 
-impl RaftNetworkFactory<TypeConfig> for Arc<Links> {
+/// The consensus engine's network. It has no links on a server without peers.
+///
+/// A cluster of one server never sends a message. If the data directory belongs to a larger cluster, the server finds no
+/// majority and reports that, instead of continuing without the others.
+///
+/// One type serves both cases, because the engine is compiled again for each type of network.
+pub(crate) struct Network(pub Option<Arc<Links>>);
+
+impl Network {
+    fn to(&self, target: u64, is_for_heartbeats: bool) -> PeerNetwork {
+        let peer = self.0.as_ref().map(|links| LinkedPeer {
+            links: links.to(target),
+            machine: links.local().machine.clone(),
+        });
+        PeerNetwork {
+            target,
+            peer,
+            is_for_heartbeats,
+        }
+    }
+}
+
+impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = PeerNetwork;
 
     async fn new_client(&mut self, target: u64, _: &Peer) -> PeerNetwork {
-        let links = self.to(target);
-        PeerNetwork {
-            target,
-            append_link: links.entries.clone(),
-            append_wait_min: APPEND_WAIT_MAX,
-            machine: self.local().machine.clone(),
-            links,
-        }
+        self.to(target, false)
     }
 
     async fn new_heartbeat_client(&mut self, target: u64, _: &Peer) -> PeerNetwork {
-        let links = self.to(target);
-        PeerNetwork {
-            target,
-            append_link: links.urgent.clone(),
-            append_wait_min: Duration::ZERO,
-            machine: self.local().machine.clone(),
-            links,
-        }
+        self.to(target, true)
     }
 }
 
 /// The consensus engine's connection to one server.
 pub(crate) struct PeerNetwork {
     target: u64,
+    /// `None` if this server has no peers.
+    peer: Option<LinkedPeer>,
+    is_for_heartbeats: bool,
+}
+
+struct LinkedPeer {
     links: ServerLinks,
-    /// Link for log entries or for heartbeats.
-    append_link: Arc<Link>,
-    append_wait_min: Duration,
     /// Provides snapshots and history files.
     machine: Arc<MachineShared>,
 }
 
 impl PeerNetwork {
+    fn peer(&self) -> Result<&LinkedPeer, Unreachable<TypeConfig>> {
+        self.peer.as_ref().ok_or_else(|| {
+            let target = self.target;
+            Unreachable::from_string(format!("this server has no connection to server {target}"))
+        })
+    }
+
     async fn call<Q: Serialize, A: DeserializeOwned>(
         &self,
         kinds: (u8, u8),
         request: &Q,
         option: &RPCOption,
     ) -> Result<A, RPCError<TypeConfig>> {
+        let peer = self.peer().map_err(RPCError::Unreachable)?;
         let response = async {
-            let connection = self.links.urgent.connection().await?;
+            let connection = peer.links.urgent.connection().await?;
             connection.call(kinds, request, option.hard_ttl()).await
         };
         response
@@ -107,9 +126,13 @@ impl PeerNetwork {
         option: &RPCOption,
     ) -> impl Future<Output = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>> + use<>
     {
-        let (target, link) = (self.target, self.append_link.clone());
-        let wait_max = option.hard_ttl().max(self.append_wait_min);
+        let (target, limit) = (self.target, option.hard_ttl());
+        let link = self.peer().map(|peer| match self.is_for_heartbeats {
+            true => (peer.links.urgent.clone(), limit),
+            false => (peer.links.entries.clone(), limit.max(APPEND_WAIT_MAX)),
+        });
         async move {
+            let (link, wait_max) = link.map_err(RPCError::Unreachable)?;
             let previous = request.prev_log_id;
             let last = request
                 .entries
@@ -220,9 +243,9 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         _: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let target = self.target;
-        let link = self.links.snapshots.clone();
+        let peer = self.peer().map_err(StreamingError::Unreachable)?;
         let sent = tokio::select! {
-            sent = snapshot_transfer::send(&link, target, &self.machine, ballot, snapshot) => sent,
+            sent = snapshot_transfer::send(&peer.links.snapshots, target, &peer.machine, ballot, snapshot) => sent,
             closed = cancel => return Err(StreamingError::Closed(closed)),
         };
         sent.map_err(|error| {

@@ -4,7 +4,6 @@ mod archive;
 mod maintenance;
 pub(crate) mod members;
 pub(crate) mod missed_erasures;
-mod no_peers;
 pub(crate) mod retention;
 mod running;
 mod settings;

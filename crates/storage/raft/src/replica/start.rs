@@ -17,7 +17,6 @@ use tokio::{runtime::Handle, sync::Semaphore, task::JoinSet};
 
 use super::{
     maintenance::Maintenance,
-    no_peers::NoPeers,
     running::{RunningReplica, Tasks},
 };
 use crate::{
@@ -33,7 +32,7 @@ use crate::{
     fault::Fault,
     history_chain::ChainExtender,
     peers::{
-        Formation, Forwarder, IdentityWriter, LeaderTasks, Leadership, Links, LocalServer,
+        Formation, Forwarder, IdentityWriter, LeaderTasks, Leadership, Links, LocalServer, Network,
         PeerService, RemovalDetector, SnapshotReceiver, accept_connections,
     },
     proposing::{
@@ -88,7 +87,7 @@ pub(crate) fn start(
     runtime: Handle,
 ) -> BoxFuture<'static, Result<RunningReplica, OpenError>> {
     // Boxed, so that the engine is compiled once, in this crate. An `async fn` is compiled in each crate that awaits
-    // it, and the profile `release` does not optimize the crate of the program.
+    // it, and the profile `release` optimises the crate of the program for size.
     Box::pin(open_and_start(config, peers, runtime))
 }
 
@@ -137,10 +136,7 @@ async fn open_and_start(
         None => None,
     };
     let log = shared.log.clone();
-    let raft = match &links {
-        Some(links) => Raft::new(config.node_id, engine, links.clone(), log, machine).await,
-        None => Raft::new(config.node_id, engine, NoPeers, log, machine).await,
-    };
+    let raft = Raft::new(config.node_id, engine, Network(links.clone()), log, machine).await;
     let raft = raft.map_err(|error| engine_error(&fault, &error))?;
 
     if first_start && peers.is_none() {
