@@ -6,11 +6,21 @@ use anyhow::{Error, Result, anyhow};
 
 /// The error of a test that cannot run on this machine.
 ///
-/// `cargo xtask test` recognizes its text, and reports the test as not run.
+/// `cargo xtask test --all` recognizes its text, and reports the test as not run.
 pub fn missing_requirement(program: &str) -> Error {
+    if !may_use_programs() {
+        return anyhow!(
+            "this test needs {program}, which `cargo xtask test` must not: change its entry in xtask/src/testing/suites.rs"
+        );
+    }
     anyhow!(
-        "cannot run here without {program}: `cargo xtask test` installs it, or prints the command that does"
+        "cannot run here without {program}: `cargo xtask test --all` installs it, or prints the command that does"
     )
+}
+
+/// `cargo xtask test` sets this variable, so that its tests get neither programs nor root on any machine.
+fn may_use_programs() -> bool {
+    std::env::var_os("TIDINGS_WITHOUT_PROGRAMS").is_none()
 }
 
 /// The path of a program that a system package installs.
@@ -19,7 +29,7 @@ pub fn missing_requirement(program: &str) -> Error {
 /// When there is no such file.
 pub fn installed_program(path: &str) -> Result<PathBuf> {
     let path = Path::new(path);
-    if path.is_file() {
+    if may_use_programs() && path.is_file() {
         return Ok(path.to_path_buf());
     }
     let name = path.file_name().unwrap_or(path.as_os_str());
@@ -49,7 +59,7 @@ pub fn path_from_env(variable: &str) -> Result<PathBuf> {
 /// # Errors
 /// When it does not run as root.
 pub fn require_root() -> Result<()> {
-    if rustix::process::geteuid().is_root() {
+    if may_use_programs() && rustix::process::geteuid().is_root() {
         return Ok(());
     }
     Err(missing_requirement("root"))

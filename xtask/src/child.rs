@@ -111,8 +111,12 @@ fn end_tree(root: u32) {
         at += 1;
     }
     let tree = tree.iter().map(u32::to_string);
-    // This fails if a process has already ended.
-    let _ = Command::new("kill").arg("-KILL").args(tree).status();
+    // This fails if a process has already ended. Not every system has `kill` as a program of its own.
+    let mut shell = Command::new("sh");
+    let _ = shell
+        .args(["-c", r#"kill -KILL "$@""#, "sh"])
+        .args(tree)
+        .status();
 }
 
 /// Every process with its parent, from `/proc`.

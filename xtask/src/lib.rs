@@ -1,9 +1,8 @@
 //! `cargo xtask`: builds, tests, checks and measures this repository.
 //!
 //! It needs cargo alone. Other programs it installs under `target/`, or it prints the command that installs them.
-//! CI runs `cargo xtask test` and `cargo xtask check`. The benchmarks use [`tools`] too.
+//! CI runs `cargo xtask test`, `cargo xtask test --rest` and `cargo xtask check`. The benchmarks use [`tools`] too.
 
-mod artifacts;
 mod child;
 pub mod commands;
 mod debian;
@@ -16,7 +15,6 @@ mod instructions;
 mod linters;
 mod linting_compiler;
 mod page;
-mod quick;
 mod recipes;
 mod release;
 mod results;
@@ -24,7 +22,7 @@ mod side_steps;
 mod simulation;
 mod site;
 mod steps;
-mod test_programs;
+mod testing;
 pub mod tools;
 pub mod workspace;
 
@@ -32,6 +30,7 @@ use std::process::ExitCode;
 
 use anyhow::{Result, bail};
 
+use crate::testing::{quick, slow};
 use crate::workspace::Workspace;
 
 const MENU: &str = "\
@@ -40,11 +39,13 @@ usage: cargo xtask COMMAND
   check                     run the linters of all languages; changes nothing
   fix                       apply what the linters can mend
   generate                  write the files that are derived from routes, settings, commands and rules
-  test                      run every test
+  test                      run the tests that need only Rust and a C compiler
+  test --all                also those with real programs, the browser, the simulation, crashes and the day
+  test --rest               only what --all adds
+  test --slow [PART...]     run what a release needs besides: benchmarks, installing, packages, vrl
   test --quick [--since REV]
                             run the fast tests that the uncommitted changes, or the last commit, can affect
   interop [FILTER]          run an agent against real clients and servers
-  vrl                       compile and run the generated Vector configuration with Vector's own language
   bench [ARGS]              compare with the alternatives, in the profile of the packages
   instructions [--update]   compare the instruction counts of hot paths with the accepted ones, or accept them
   fuzz [TARGET] [SECONDS]   fuzz with cargo-fuzz on nightly (default: each target, 60)
@@ -60,7 +61,7 @@ usage: cargo xtask COMMAND
   dist [--target TRIPLE] [--profile FILE | --no-profile | --binary FILE] [--out DIR]
                             build the packages in target/dist/packages
   site                      build the manual as a web site in target/site, and check its links
-  release VERSION           write a new version into all files that name it, and print the remaining steps
+  release VERSION           run the slow tests, write the version into all files, and print the remaining steps
   run [ARGS]                build and run `tidings agent --dev`
 ";
 
@@ -103,14 +104,18 @@ fn dispatch(arguments: &[String]) -> Result<ExitCode> {
         ("check", []) => Ok(linters::check(&workspace)),
         ("fix", []) => Ok(linters::fix(&workspace)),
         ("generate", []) => generated::write_all(&workspace).map(|()| ExitCode::SUCCESS),
-        ("test", []) => Ok(recipes::test(&workspace)),
+        ("test", []) => Ok(testing::run(&workspace, &[testing::basic])),
+        ("test", [flag]) if flag == "--all" => {
+            Ok(testing::run(&workspace, &[testing::basic, testing::rest]))
+        }
+        ("test", [flag]) if flag == "--rest" => Ok(testing::run(&workspace, &[testing::rest])),
+        ("test", [flag, parts @ ..]) if flag == "--slow" => slow::run(&workspace, parts),
         ("test", [flag]) if flag == "--quick" => quick::test(&workspace, None),
         ("test", [flag, since, revision]) if flag == "--quick" && since == "--since" => {
             quick::test(&workspace, Some(revision))
         }
-        ("interop", []) => Ok(recipes::interop(&workspace, None)),
-        ("interop", [filter]) => Ok(recipes::interop(&workspace, Some(filter))),
-        ("vrl", []) => Ok(recipes::vrl(&workspace)),
+        ("interop", []) => Ok(testing::interop(&workspace, None)),
+        ("interop", [filter]) => Ok(testing::interop(&workspace, Some(filter))),
         ("bench", arguments) => recipes::bench(&workspace, arguments),
         ("instructions", []) => Ok(recipes::instructions(&workspace)),
         ("instructions", [flag]) if flag == "--update" => {
@@ -121,13 +126,13 @@ fn dispatch(arguments: &[String]) -> Result<ExitCode> {
         ("sim", [flag]) if flag == "--bugs" => simulation::bugs(&workspace, None),
         ("sim", [flag, name]) if flag == "--bugs" => simulation::bugs(&workspace, Some(name)),
         ("sim", arguments) => simulation::run(&workspace, arguments),
-        ("crash", []) => Ok(recipes::crash(&workspace, recipes::CRASH_ROUNDS)),
+        ("crash", []) => Ok(testing::crash(&workspace, testing::CRASH_ROUNDS)),
         ("crash", [flag, rounds]) if flag == "--rounds" => {
-            Ok(recipes::crash(&workspace, number_of(rounds)?))
+            Ok(testing::crash(&workspace, number_of(rounds)?))
         }
-        ("cluster", []) => Ok(recipes::cluster(&workspace, recipes::CLUSTER_ROUNDS)),
+        ("cluster", []) => Ok(testing::cluster(&workspace, testing::CLUSTER_ROUNDS)),
         ("cluster", [flag, rounds]) if flag == "--rounds" => {
-            Ok(recipes::cluster(&workspace, number_of(rounds)?))
+            Ok(testing::cluster(&workspace, number_of(rounds)?))
         }
         ("day", arguments) => recipes::day(&workspace, arguments),
         ("causes", arguments) => recipes::causes(&workspace, arguments),
@@ -140,7 +145,9 @@ fn dispatch(arguments: &[String]) -> Result<ExitCode> {
             Ok(ExitCode::SUCCESS)
         }
         ("release", [version]) => {
-            release::run_command(workspace.root(), version).map(|()| ExitCode::SUCCESS)
+            let passes_slow_tests = || Ok(slow::run(&workspace, &[])? == ExitCode::SUCCESS);
+            release::run_command(workspace.root(), version, passes_slow_tests)?;
+            Ok(ExitCode::SUCCESS)
         }
         ("run", arguments) => recipes::run(&workspace, arguments),
         _ => bail!("unknown command: {}\n\n{MENU}", arguments.join(" ")),

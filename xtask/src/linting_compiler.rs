@@ -3,13 +3,22 @@
 //! `cargo clippy` and `cargo doc` reuse nothing that a build has compiled: each checks all libraries and all our crates
 //! again. So cargo runs this program in place of the compiler for our own crates. Cargo stores the warnings of each
 //! crate and repeats them in every later build, where [`check`] finds them.
+//!
+//! With or without the linters, test programs stay unoptimised. They take longer to optimise than to run, and cargo has
+//! no such setting.
 
 use std::ffi::{OsStr, OsString};
-use std::path::Path;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
+
+/// With this wrapper, cargo keeps the files of our crates apart from those of a plain build.
+const LINTING_WRAPPER: &str = "RUSTC_WORKSPACE_WRAPPER";
+/// With this wrapper, cargo reuses a plain build.
+const WRAPPER: &str = "RUSTC_WRAPPER";
 
 /// A line of cargo's output with `--message-format json`.
 #[derive(Deserialize)]
@@ -24,9 +33,22 @@ struct Diagnostic {
 
 /// Makes a cargo command compile the crates of its workspace with this program.
 pub fn use_in(cargo: &mut Command) {
+    if cargo.get_envs().any(|(name, _)| name == WRAPPER) {
+        cargo.env_remove(WRAPPER);
+    }
+    cargo.env(LINTING_WRAPPER, own_path());
+}
+
+/// Makes a cargo command leave test programs unoptimised, unless the user has a wrapper such as sccache.
+pub fn use_without_linters_in(cargo: &mut Command) {
+    if [WRAPPER, LINTING_WRAPPER].map(std::env::var_os) == [None, None] {
+        cargo.env(WRAPPER, own_path());
+    }
+}
+
+fn own_path() -> PathBuf {
     // If the path is unknown, the build fails instead of passing without lints.
-    let program = std::env::current_exe().unwrap_or_else(|_| "xtask".into());
-    cargo.env("RUSTC_WORKSPACE_WRAPPER", program);
+    std::env::current_exe().unwrap_or_else(|_| "xtask".into())
 }
 
 /// Runs a build that was prepared with [`use_in`], and fails if a crate has warnings.
@@ -55,9 +77,14 @@ pub fn is_compiler(argument: &OsStr) -> bool {
     Path::new(argument).file_stem() == Some("rustc".as_ref())
 }
 
-/// Compiles a crate with clippy, and checks its documentation. Test programs stay unoptimised, because they
-/// take longer to optimise than to run, and cargo has no such setting.
+/// Compiles a crate. After [`use_in`], it does so with clippy, and checks the crate's documentation.
 pub fn compile(rustc: &OsStr, arguments: &[OsString]) -> Result<ExitCode> {
+    let has = |wanted: &str| arguments.iter().any(|argument| argument == wanted);
+    let unoptimised = has("--test").then_some("-Copt-level=0");
+    if std::env::var_os(LINTING_WRAPPER).is_none() {
+        let error = Command::new(rustc).args(arguments).args(unoptimised).exec();
+        return Err(error).context("cannot run rustc");
+    }
     let succeeds = |program: &str, arguments: &[OsString]| {
         let path = Path::new(rustc).with_file_name(program);
         let status = Command::new(path).args(arguments).status();
@@ -65,11 +92,8 @@ pub fn compile(rustc: &OsStr, arguments: &[OsString]) -> Result<ExitCode> {
         let status = status.with_context(|| format!("cannot run {program}: {remedy}"))?;
         anyhow::Ok(status.success())
     };
-    let has = |wanted: &str| arguments.iter().any(|argument| argument == wanted);
     let mut clippy = [&[rustc.to_owned()], arguments].concat();
-    if has("--test") {
-        clippy.push("-Copt-level=0".into());
-    }
+    clippy.extend(unoptimised.map(OsString::from));
     if !succeeds("clippy-driver", &clippy)? {
         return Ok(ExitCode::FAILURE);
     }

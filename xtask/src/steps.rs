@@ -10,7 +10,7 @@ use anyhow::Result;
 
 use crate::child::run_all_lines;
 use crate::results::{Results, Tally};
-use crate::test_programs::{self, TestProgram};
+use crate::testing::programs::{self, Limits, TestProgram};
 
 /// The steps done so far.
 #[derive(Default)]
@@ -101,13 +101,13 @@ impl Steps {
         &mut self,
         name: &str,
         programs: impl IntoIterator<Item = TestProgram, IntoIter: Send>,
-        limit: Duration,
+        limits: Limits,
     ) {
         announce(name, "");
         let started = Instant::now();
         let mut results = Results::default();
         let mut failed = Vec::new();
-        test_programs::run_all(programs.into_iter(), limit, |program| {
+        programs::run_all(programs.into_iter(), limits, |program| {
             program.output.lines().for_each(|line| results.read(line));
             let seconds = program.elapsed.as_secs_f64();
             match program.end {

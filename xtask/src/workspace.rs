@@ -78,6 +78,7 @@ impl Workspace {
     pub fn cargo_for_quick_tests(&self, command: &str) -> Command {
         let mut cargo = self.cargo(command.split(' '));
         cargo.args(["--workspace", "--no-default-features"]);
+        linting_compiler::use_without_linters_in(&mut cargo);
         cargo
     }
 

@@ -144,7 +144,7 @@ fn find(replica: &Replica, name: &str) -> RegisteredWebhook {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn g7_failing_webhook_gets_all_events_in_order() {
     let dir = tempfile::tempdir().unwrap();
     let replica = open(dir.path()).await;
@@ -748,7 +748,7 @@ async fn batches_are_json_arrays() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn slow_key_does_not_delay_other_lanes() {
     let dir = tempfile::tempdir().unwrap();
     let replica = open(dir.path()).await;

@@ -29,7 +29,7 @@ mod tests {
 
     /// A day without these would meet its goal for the wrong reason.
     #[test]
-    #[ignore = "slow"]
+    #[ignore = "not quick"]
     fn days_of_noise_have_failures_that_heal() {
         let kubernetes = [
             "deadlock detected",

@@ -1,4 +1,4 @@
-//! `cargo xtask release VERSION`: writes a new version into all files that name it.
+//! `cargo xtask release VERSION`: runs the slow tests, and writes a new version into all files that name it.
 //!
 //! The workspace's `Cargo.toml` has the version. Other tools cannot read it from there, so their files have copies.
 
@@ -42,14 +42,25 @@ const CHANGELOG: &str = "CHANGELOG.md";
 const UNRELEASED: &str = "\n## Unreleased\n";
 
 /// Prepares the release in the repository at `root`, and prints the remaining steps.
-pub fn run_command(root: &Path, version: &str) -> Result<()> {
+pub fn run_command(
+    root: &Path,
+    version: &str,
+    passes_slow_tests: impl FnOnce() -> Result<bool>,
+) -> Result<()> {
     let today = output(Command::new("date").args(["-u", "+%F"])).context("cannot run date")?;
-    for file in prepare(root, version.parse()?, &today)? {
+    let version = version.parse()?;
+    // An invalid version is rejected before the long wait.
+    new_texts(root, version, &today)?;
+    ensure!(
+        passes_slow_tests()?,
+        "a release requires that `cargo xtask test --slow` passes; no file was changed"
+    );
+    for file in prepare(root, version, &today)? {
         println!("changed {file}");
     }
     println!(
         "
-Check that {CHANGELOG} lists the changes of {version}, and run `cargo xtask test`. Then publish the release:
+Check that {CHANGELOG} lists the changes of {version}, and run `cargo xtask test --all`. Then publish the release:
 
   git commit --all --message 'Release {version}'
   git tag --annotate --message 'tidings {version}' v{version}
@@ -62,6 +73,14 @@ Check that {CHANGELOG} lists the changes of {version}, and run `cargo xtask test
 
 /// Returns the changed files. It writes none of them until it has the new text of all.
 fn prepare(root: &Path, new: Version, today: &str) -> Result<Vec<&'static str>> {
+    let texts = new_texts(root, new, today)?;
+    for (file, text) in &texts {
+        fs::write(root.join(file), text).with_context(|| format!("cannot write {file}"))?;
+    }
+    Ok(texts.into_keys().collect())
+}
+
+fn new_texts(root: &Path, new: Version, today: &str) -> Result<BTreeMap<&'static str, String>> {
     let current = current_version(root)?;
     ensure!(
         new > current,
@@ -94,11 +113,7 @@ fn prepare(root: &Path, new: Version, today: &str) -> Result<Vec<&'static str>> 
     );
     let headings = format!("{UNRELEASED}\n## {new} - {today}\n");
     texts.insert(CHANGELOG, changelog.replacen(UNRELEASED, &headings, 1));
-
-    for (file, text) in &texts {
-        fs::write(root.join(file), text).with_context(|| format!("cannot write {file}"))?;
-    }
-    Ok(texts.into_keys().collect())
+    Ok(texts)
 }
 
 fn current_version(root: &Path) -> Result<Version> {

@@ -72,7 +72,11 @@ fn cargo_accepts_the_lock_file_of_a_release() {
 fn rejected_release_changes_no_file() {
     let copy = copy_of_repository();
     let current = current_version(copy.path()).unwrap();
-    let error_of = |new: &str| run_command(copy.path(), new).unwrap_err().to_string();
+    let error_of = |new: &str| {
+        run_command(copy.path(), new, || panic!("the tests ran"))
+            .unwrap_err()
+            .to_string()
+    };
     assert!(error_of("v9").contains("is not a version"));
     assert!(error_of("0.9.0").contains("must be higher"));
     assert!(error_of(&current.to_string()).contains("must be higher"));
@@ -84,4 +88,19 @@ fn rejected_release_changes_no_file() {
     fs::write(copy.path().join(CHANGELOG), changelog).unwrap();
     assert!(error_of(&later_version().to_string()).contains("has no heading"));
     assert_version_everywhere(copy.path(), current);
+}
+
+#[test]
+fn version_is_written_only_if_the_slow_tests_pass() {
+    let (copy, new) = (copy_of_repository(), later_version());
+    let current = current_version(copy.path()).unwrap();
+    let error = run_command(copy.path(), &new.to_string(), || Ok(false)).unwrap_err();
+    assert!(error.to_string().contains("cargo xtask test --slow"));
+    assert_version_everywhere(copy.path(), current);
+    run_command(copy.path(), &current.to_string(), || {
+        panic!("the tests ran")
+    })
+    .unwrap_err();
+    run_command(copy.path(), &new.to_string(), || Ok(true)).unwrap();
+    assert_version_everywhere(copy.path(), new);
 }

@@ -66,7 +66,7 @@ fn check_after(checkout: &Path, script: &str) -> Result<()> {
 const COMMIT: &str = "git commit --allow-empty --message=next";
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn program_follows_the_commit_of_a_checkout() -> Result<()> {
     let (_folder, checkout) = repository()?;
     for script in [
@@ -84,7 +84,7 @@ fn program_follows_the_commit_of_a_checkout() -> Result<()> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn worktree_has_its_own_commit_and_ignores_other_branches() -> Result<()> {
     let (folder, main) = repository()?;
     shell(&main, "git worktree add ../worktree; git pack-refs --all")?;
@@ -102,7 +102,7 @@ fn worktree_has_its_own_commit_and_ignores_other_branches() -> Result<()> {
 
 /// Both lie in another repository, whose commit must not appear.
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn archive_has_its_commit_and_a_plain_copy_has_none() -> Result<()> {
     let (_folder, outer) = repository()?;
     let (archived, _) = shell(&outer, "git rev-parse --short=12 HEAD")?;

@@ -4,5 +4,6 @@ mod built_commit;
 mod dockerfile;
 mod documents;
 mod files;
+mod first_build;
 mod linting_compiler;
 mod test_layout;

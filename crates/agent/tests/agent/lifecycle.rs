@@ -213,7 +213,7 @@ async fn reload_applies_a_new_token() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn relay_uses_the_new_token_after_a_reload() {
     let dir = TempDir::new().unwrap();
     let token_file = dir.path().join("token");
@@ -248,7 +248,7 @@ async fn relay_uses_the_new_token_after_a_reload() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn relay_can_have_another_token_for_servers_than_its_clients() {
     let dir = TempDir::new().unwrap();
     let file = |name: &str, token: &str| {

@@ -81,7 +81,7 @@ fn calls(slack: &Receiver) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn updates_stay_in_their_thread_after_a_crash_and_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let replica = open(dir.path()).await;
@@ -130,7 +130,7 @@ async fn updates_stay_in_their_thread_after_a_crash_and_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn lost_or_locked_thread_is_replaced_and_a_rate_limit_repeats_no_reply() {
     let dir = tempfile::tempdir().unwrap();
     let replica = open(dir.path()).await;
@@ -195,7 +195,7 @@ async fn skipped_updates_advance_the_position_and_are_no_failures() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn alertmanager_gets_incidents_that_are_open_already_and_a_failed_repeat_is_reported() {
     let dir = tempfile::tempdir().unwrap();
     let replica = open(dir.path()).await;

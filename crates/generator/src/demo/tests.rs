@@ -17,7 +17,7 @@ fn payload(step: &Step) -> Value {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn day_has_about_the_requested_number_of_events() {
     for events in [3_000, 30_000] {
         let count = day(events, 1).count() as u64;
@@ -32,7 +32,7 @@ fn seed_determines_the_events() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn times_ascend_beyond_the_end_and_only_existing_entries_are_deleted() {
     let steps = demo_steps(Day::new(END, 20_000), 1);
     let (mut time, mut entries) = (END - DAY, HashMap::new());
@@ -52,7 +52,7 @@ fn times_ascend_beyond_the_end_and_only_existing_entries_are_deleted() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn incident_is_the_only_failed_allocation_of_the_last_two_hours() {
     for events in [1_000, 30_000] {
         let recent = day(events, 1).filter(|step| step.time > END - 2 * HOUR);
@@ -78,7 +78,7 @@ fn incident_is_the_only_failed_allocation_of_the_last_two_hours() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn kubernetes_has_rollouts_and_jobs_but_no_failure_near_the_incident() {
     let steps = day(30_000, 1).filter(|step| step.source == "kubernetes");
     let steps: Vec<Step> = steps.collect();

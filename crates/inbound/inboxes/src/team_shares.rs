@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "slow"]
+    #[ignore = "not quick"]
     fn one_team_gets_half_of_the_alerts() {
         let (mut machine, half) = (StateMachine::new(Settings::default()), ALERTS_MAX / 2);
         let has_room = |machine: &StateMachine, name| {

@@ -276,7 +276,7 @@ fn sweep_removes_only_abandoned_parts_and_those_of_removed_inboxes() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn at_the_limit_of_alerts_new_ones_fail_and_known_ones_resolve() {
     let mut server = Server::new();
     server.add_records(ALERT_PREFIX, ALERTS_MAX - 1);
@@ -292,7 +292,7 @@ fn at_the_limit_of_alerts_new_ones_fail_and_known_ones_resolve() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn at_each_limit_of_failed_deliveries_new_ones_are_refused_until_one_is_dropped() {
     type Fill = fn(&mut Server);
     let fillings: [(Fill, usize); 3] = [

@@ -29,7 +29,7 @@ fn assert_every_event_reached(pool: &Pool, nodes: usize, seed: u64) {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn events_reach_all_members_despite_loss() {
     for seed in 0..SEEDS {
         let mut pool = Pool::joined(&Options::new(15, seed));
@@ -67,7 +67,7 @@ fn mixed_pool_converges_after_partition() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn events_sent_during_partition_arrive_after_healing() {
     for seed in 0..SEEDS {
         let mut pool = Pool::joined(&Options::new(10, seed));
@@ -101,7 +101,7 @@ fn pool_converges_after_joins_and_crashes() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn large_pool_receives_event_and_detects_crash() {
     let mut pool = Pool::converged(&Options::new(300, 1));
     pool.event(7, 32);

@@ -64,7 +64,7 @@ fn reporters(agent: &Agent, index: &str) -> Vec<String> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn event_seen_by_several_nodes_is_recorded_once() {
     let data = tempfile::tempdir().unwrap();
     let flags = ["--dev", "--http", "127.0.0.1:0", "--node", "n1"];
@@ -135,7 +135,7 @@ fn event_seen_by_several_nodes_is_recorded_once() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn registered_schema_is_enforced_on_every_input() {
     let data = tempfile::tempdir().unwrap();
     let server = Agent::start(&data.path().join("n1"));
@@ -216,7 +216,7 @@ fn follow_summaries(agent: &Agent, query: &str) -> impl FnMut() -> Value + use<>
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn relays_and_webhooks_use_stated_severities_and_registered_rules() {
     let data = tempfile::tempdir().unwrap();
     let out = data.path().join("out");

@@ -127,7 +127,7 @@ fn stream_requests_the_given_heartbeat() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn completions_exist_for_every_shell() {
     for shell in ["bash", "zsh", "fish", "elvish", "powershell"] {
         let output = tidings(&["completions", shell]);

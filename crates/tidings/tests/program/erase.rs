@@ -47,7 +47,7 @@ fn files_with_text(dir: &Path) -> String {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn team_erases_its_events_through_a_relay_and_the_operator_the_rest() {
     let dir = tempfile::tempdir().unwrap();
     let own = private_file(dir.path(), "own", OWN);
@@ -217,7 +217,7 @@ fn terminal_does_not_show_the_text_and_asks_also_after_a_pipe() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn erasure_at_a_follower_is_not_done_while_a_server_is_down() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();

@@ -75,7 +75,7 @@ fn receive_all(socket: TcpStream, posts: &Sender<Post>) {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn gluster_verbs_manage_webhooks() {
     let dir = tempfile::tempdir().unwrap();
     let flags = ["--dev", "--node", "n1", "--http", "127.0.0.1:0"];
@@ -143,7 +143,7 @@ fn gluster_verbs_manage_webhooks() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn gluster_verbs_change_settings() {
     let dir = tempfile::tempdir().unwrap();
     let flags = ["--dev", "--node", "n1", "--http", "127.0.0.1:0"];
@@ -214,7 +214,7 @@ fn send_until_counted(agent: &Agent, datagram: &[u8], count: &str) {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn relay_applies_the_disabled_events_of_its_servers() {
     let dir = tempfile::tempdir().unwrap();
     let flags = ["--dev", "--node", "n1", "--http", "127.0.0.1:0"];
@@ -237,7 +237,7 @@ fn relay_applies_the_disabled_events_of_its_servers() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn disabled_events_are_counted_but_not_recorded() {
     let dir = tempfile::tempdir().unwrap();
     let flags = ["--dev", "--node", "n1", "--http", "127.0.0.1:0"];
@@ -272,7 +272,7 @@ fn start_agent(dir: &std::path::Path) -> Agent {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn gluster_listeners_stop_and_start_on_all_nodes() {
     let dir = tempfile::tempdir().unwrap();
     let agent = start_agent(dir.path());
@@ -309,7 +309,7 @@ fn gluster_listeners_stop_and_start_on_all_nodes() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn rate_limited_events_are_counted_on_the_timeline() {
     let dir = tempfile::tempdir().unwrap();
     let agent = start_agent(dir.path());
@@ -336,7 +336,7 @@ fn rate_limited_events_are_counted_on_the_timeline() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn tagged_events_are_found_by_tag() {
     let dir = tempfile::tempdir().unwrap();
     let agent = start_agent(dir.path());
@@ -357,7 +357,7 @@ fn tagged_events_are_found_by_tag() {
 
 /// Also covers `sync` and `reload`.
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn gluster_status_names_the_node_that_is_down() {
     let mut cluster = Cluster::of_three();
     let healthy = cluster.servers[0].run(&["gluster", "sync"]);

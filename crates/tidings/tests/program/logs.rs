@@ -74,7 +74,7 @@ async fn check_without_vector_warns_and_writes_the_configuration() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn vector_configuration_is_shown_diffed_and_written() {
     let node = Node::new().await;
     let shown = node.run(&["generate", "--dry-run"]).await;

@@ -160,7 +160,7 @@ fn fire_event(agent: &Agent, name: &str) -> String {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn g6_joining_one_member_records_every_pool_event_once() {
     let mut pool = Pool::of_three_servers();
     // A relay, which finds the servers through the pool.
@@ -202,7 +202,7 @@ fn g6_joining_one_member_records_every_pool_event_once() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn g6_leader_crash_loses_and_repeats_no_pool_event() {
     let mut pool = Pool::of_three_servers();
     let leader = pool.leader();
@@ -235,7 +235,7 @@ fn g6_leader_crash_loses_and_repeats_no_pool_event() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn g6_pool_events_without_quorum_are_recorded_later() {
     let mut pool = Pool::of_three_servers();
     let flags = ["http", "peer", "gossip"];
@@ -274,7 +274,7 @@ fn g6_pool_events_without_quorum_are_recorded_later() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn joining_a_peer_address_also_joins_the_pool() {
     let mut pool = Pool::of_three_servers();
     let peer = pool.agents["s1"].listen_address("peer");
@@ -293,7 +293,7 @@ fn joining_a_peer_address_also_joins_the_pool() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn identical_user_events_stay_distinct_across_restarts() {
     let mut pool = Pool {
         dir: tempfile::tempdir().unwrap(),
@@ -375,7 +375,7 @@ fn event_handlers_run_on_pool_and_timeline_events() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn pool_events_during_server_downtime_are_recorded_later() {
     let mut pool = Pool {
         dir: tempfile::tempdir().unwrap(),

@@ -14,7 +14,7 @@ fn top(agent: &Agent, rows: u16, columns: u16) -> Terminal {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn top_shows_live_events_and_handles_keys() {
     let folder = tempfile::tempdir().unwrap();
     let agent = Agent::start(folder.path());
@@ -87,7 +87,7 @@ fn top_shows_live_events_and_handles_keys() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn top_marks_only_failures_cuts_long_text_and_searches() {
     const RED: u8 = 1;
     const YELLOW: u8 = 3;
@@ -175,7 +175,7 @@ fn top_without_terminal_or_agent_fails_with_hint() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn terminal_views_find_and_mark_an_old_failure() {
     let folder = tempfile::tempdir().unwrap();
     let agent = Agent::start(folder.path());

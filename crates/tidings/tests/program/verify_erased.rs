@@ -81,7 +81,7 @@ fn check(data_dir: &Path, head: &Path, code: i32, expected: &str) {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn change_next_to_an_erased_frame_is_found_or_listed_whatever_the_records_say() {
     let dir = tempfile::tempdir().unwrap();
     let data_dir = dir.path().join("data");

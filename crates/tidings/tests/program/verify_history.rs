@@ -108,7 +108,7 @@ pub fn change_line(line: &mut String) {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn every_change_of_the_history_is_found() {
     let dir = tempfile::tempdir().unwrap();
     let data_dir = dir.path().join("data");
@@ -226,7 +226,7 @@ fn running_server_reports_frames_that_were_changed_on_disk() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn head_remains_valid_on_all_servers() {
     let small = "[store]\nsegment_bytes = \"1MiB\"\nsnapshot_log_bytes = \"1MiB\"\n";
     let mut cluster = Cluster::of_three_with(small);
@@ -248,7 +248,7 @@ fn head_remains_valid_on_all_servers() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn head_covers_what_retention_has_left() {
     let dir = tempfile::tempdir().unwrap();
     let config = dir.path().join("tidings.toml");
@@ -286,7 +286,7 @@ fn head_covers_what_retention_has_left() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn head_proves_what_a_restored_cluster_contains() {
     let dir = tempfile::tempdir().unwrap();
     let agent = Agent::start(&dir.path().join("old"));
@@ -315,7 +315,7 @@ fn head_proves_what_a_restored_cluster_contains() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn damaged_index_is_noted_changes_no_answer_and_is_built_again() {
     let folder = tempfile::tempdir().unwrap();
     let agent = Agent::start(folder.path());

@@ -66,7 +66,7 @@ const SYMPTOMS: [(&str, &str); 24] = [
 ];
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn incidents_have_one_question_after_their_cause_and_symptom() {
     for (fault, seed) in faults()
         .into_iter()

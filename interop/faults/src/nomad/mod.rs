@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    #[ignore = "slow"]
+    #[ignore = "not quick"]
     fn incidents_have_one_question_after_their_cause_and_repeat_with_their_seed() {
         for (fault, seed) in faults().into_iter().zip(0..) {
             let messages = (fault.invent)(seed).messages;

@@ -49,7 +49,7 @@ async fn publish_through_relay_returns_the_timeline_index() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn g5_spooled_events_reach_the_timeline_once_in_order() {
     let server = Server::start().await;
     let proxy = Proxy::to(server.address).await;
@@ -79,7 +79,7 @@ async fn g5_spooled_events_reach_the_timeline_once_in_order() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn g5_disconnects_and_restarts_lose_and_repeat_no_event() {
     let server = Server::start().await;
     let proxy = Proxy::to(server.address).await;
@@ -270,7 +270,7 @@ async fn new_timeline_accepts_events_from_a_used_spool() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn relay_forwards_state_reads_and_changes() {
     let server = Server::start().await;
     let proxy = Proxy::to(server.address).await;
@@ -348,7 +348,7 @@ async fn relay_switches_to_the_next_server() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn relay_switches_away_from_unresponsive_server() {
     let server = Server::start().await;
     let (hung, well) = (
@@ -444,7 +444,7 @@ async fn relay_spools_events_until_it_finds_a_server() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn idle_relay_reports_whether_it_reaches_a_server() {
     let server = Server::start().await;
     let proxy = Proxy::to(server.address).await;

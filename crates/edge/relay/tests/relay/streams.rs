@@ -24,7 +24,7 @@ async fn open(stream: &mut EventStream) {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn g4_thousand_subscribers_share_one_server_stream() {
     let server = Server::start().await;
     let proxy = Proxy::to(server.address).await;
@@ -53,7 +53,7 @@ async fn g4_thousand_subscribers_share_one_server_stream() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn g4_subscribers_leave_a_stalled_server() {
     let server = Server::start().await;
     let (still, well) = (
@@ -193,7 +193,7 @@ async fn topic_sets_beyond_the_limit_share_one_stream() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn g8_stalled_subscriber_delays_no_other_and_misses_no_frame() {
     let server = Server::start().await;
     let spool = tempfile::tempdir().unwrap();

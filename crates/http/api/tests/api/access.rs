@@ -356,7 +356,7 @@ async fn status_within(
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn every_route_requires_its_permission() {
     let described: BTreeSet<(String, String)> = (openapi()["paths"].as_object().unwrap().iter())
         .flat_map(|(path, methods)| {

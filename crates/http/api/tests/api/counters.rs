@@ -276,7 +276,7 @@ async fn overflow_of_groups_is_visible_and_the_total_stays_exact() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn invalid_counters_are_rejected_with_the_reason() {
     let server = Server::start().await;
     for (name, definition, reason) in [

@@ -150,7 +150,7 @@ async fn keys_of_other_types_are_skipped() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn token_gets_503_while_the_keys_of_its_issuer_cannot_be_read() {
     let (server, issuer) = (server_with_policy().await, JwtIssuer::new());
     let keys = KeyServer::start(Value::Null).await;
@@ -196,7 +196,7 @@ async fn token_gets_503_while_the_keys_of_its_issuer_cannot_be_read() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn concurrent_requests_share_one_read_and_a_slow_issuer_delays_no_other() {
     let server = server_with_policy().await;
     let (slow, quick) = (JwtIssuer::new(), JwtIssuer::new());

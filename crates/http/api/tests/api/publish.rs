@@ -218,7 +218,9 @@ async fn chunked_body_has_size_and_pause_limits() {
         .send_head("POST", "/v1/events", &[JSON, chunked], None)
         .await;
     connection.send_chunk(b"{\"Topic\":").await;
-    let response = connection.response().await;
+    // The default pause of 30 s must not pass for the configured one.
+    let response = tokio::time::timeout(Duration::from_secs(29), connection.response());
+    let response = response.await.unwrap();
     assert_eq!(
         (response.status, response.code().as_str()),
         (408, "body_timeout")
@@ -348,7 +350,7 @@ async fn responses_stream_back_while_lines_arrive() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn many_lines_are_submitted_in_few_groups() {
     let server = Server::start().await;
     let line = "{\"Topic\":\"Job\",\"Type\":\"A\",\"Payload\":{\"n\":12345}}\n";
@@ -463,7 +465,7 @@ async fn streams_retry_while_overloaded_but_requests_are_rejected() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn timeline_failures_map_to_http_statuses() {
     let server = Server::start().await;
     type Case = (fn() -> ProposeFailure, u16, &'static str, bool);

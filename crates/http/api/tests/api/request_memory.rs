@@ -99,7 +99,7 @@ async fn g9_error_does_not_quote_a_whole_body() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn g9_delivery_that_becomes_more_than_the_budget_is_mapped_alone() {
     let server = Server::with(|config| config.publish.buffered_bytes = 1 << 20).await;
     add_inbox(&server, "in").await;
@@ -196,7 +196,7 @@ async fn g9_errors_of_invalid_lines_count_as_memory() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn spooled_delivery_that_has_stopped_the_server_twice_is_set_aside() {
     let directory = tempfile::tempdir().unwrap();
     let (server, _task) = start_with_spool(directory.path()).await;

@@ -252,7 +252,7 @@ async fn rate_limit_of_a_team_counts_all_its_tokens() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn team_gets_half_of_the_free_webhooks_counters_inboxes_and_types() {
     let webhook = json!({ "Url": "http://127.0.0.1:1/", "Namespace": "OWN" });
     for (path, prefix, max, code, body) in [
@@ -309,7 +309,7 @@ async fn team_gets_half_of_the_free_webhooks_counters_inboxes_and_types() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn team_without_quotas_stores_more_than_half() {
     let teams = Teams::start(|config| config.http.team_quotas = false).await;
     teams.server.timeline.set_state_bytes_max(1_000_000);

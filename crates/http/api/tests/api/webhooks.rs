@@ -115,7 +115,7 @@ async fn paused_webhook_appears_in_deliveries() {
 
 /// Clients that know no pages get the whole list, in pieces if it is long.
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn webhooks_are_listed_in_pages_or_as_a_whole() {
     let server = Server::start().await;
     assert_eq!(

@@ -124,7 +124,7 @@ fn largest_text_of_control_characters_is_reduced_without_escaping_all_of_it() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn long_string_is_cut_between_its_escapes() {
     for padding in 0..12 {
         let start = "a".repeat(padding);
@@ -185,7 +185,7 @@ fn error_about_a_body_that_was_read_as_text_says_why_it_is_not_json() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn largest_notification_of_typical_alerts_is_mapped_whole() {
     let labels: Value = (0..14)
         .map(|at| (format!("label_{at}"), "v".repeat(25)))
@@ -202,7 +202,7 @@ fn largest_notification_of_typical_alerts_is_mapped_whole() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn long_list_gets_more_time_but_not_more_memory() {
     let body = json!({"items": vec!["i".repeat(1_000); 8_000], "text": "t".repeat(20_000)});
     let count = |payload: &str| {

@@ -57,7 +57,7 @@ async fn recreated_cluster_is_noticed_although_its_versions_are_higher() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn silent_watch_is_noticed_and_is_a_problem_if_it_recurs() {
     let (cluster, timeline) = Cluster::with_kinds(&["pods"]).await;
     cluster.server.script(|it| it.silences_watches = true);
@@ -255,7 +255,7 @@ async fn metrics_show_problems_gaps_and_skipped_objects() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn throttled_list_is_a_problem_and_continues_at_its_page_after_the_delay() {
     let (cluster, timeline) = Cluster::with_kinds(&["pods"]).await;
     for name in ["a", "b", "c"] {

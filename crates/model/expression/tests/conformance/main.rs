@@ -17,10 +17,10 @@ const PASSING_CASES: usize = 1_062;
 const STEPS: usize = 100_000;
 
 #[test]
-#[ignore = "needs the cases that `cargo xtask test` downloads"]
+#[ignore = "needs the cases that `cargo xtask test --all` downloads"]
 fn only_the_listed_conformance_cases_fail() {
     let Some(module) = std::env::var_os("TIDINGS_CEL_SPEC").map(PathBuf::from) else {
-        panic!("cannot run here without cel-spec: `cargo xtask test` installs it");
+        panic!("cannot run here without cel-spec: `cargo xtask test --all` installs it");
     };
     let lines = include_str!("differences.txt").lines();
     let entries = lines.filter(|line| !line.starts_with('#'));

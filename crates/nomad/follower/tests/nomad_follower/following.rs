@@ -148,7 +148,7 @@ async fn recorded_stream_is_stored_once_and_objects_are_deleted() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn comparison_finds_changes_missing_in_stream() {
     let fixture = Fixture::new().await;
     let nomad = &fixture.nomad;
@@ -218,7 +218,7 @@ async fn comparison_finds_changes_missing_in_stream() {
 
 /// That includes volumes, variables, ACL objects, policies and quotas.
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn comparison_covers_all_kinds_of_objects() {
     const KINDS: [(&str, &str, &str); 13] = [
         ("CSIVolume", "default", "Volume"),
@@ -276,7 +276,7 @@ async fn comparison_covers_all_kinds_of_objects() {
 
 /// These are the configurations of the scheduler and of autopilot.
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn configurations_of_the_cluster_are_stored() {
     let fixture = Fixture::new().await;
     for (topic, key) in [
@@ -306,7 +306,7 @@ async fn configurations_of_the_cluster_are_stored() {
 
 /// The evaluation after a scaling reveals it, long before the next comparison.
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn each_scaling_event_is_stored_once() {
     let fixture = Fixture::new().await;
     let follower = fixture.follow(NEVER);
@@ -363,7 +363,7 @@ async fn each_scaling_event_is_stored_once() {
 /// Nomad 1.1.0 answers some lists with an empty body or an unspecific error, and its stream for all namespaces is
 /// nearly empty.
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn old_version_is_followed_without_the_lists_that_it_lacks() {
     let fixture = Fixture::new().await;
     fixture.nomad.faults.is_old.store(true, Ordering::Relaxed);
@@ -410,7 +410,7 @@ async fn failing_list_does_not_prevent_comparison_of_others() {
 
 /// Nomad omits what the token may not read, without an error.
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn objects_that_the_token_may_no_longer_read_are_kept() {
     const HIDDEN: [(&str, &str, &str); 4] = [
         ("Namespace", "", "team"),
@@ -507,7 +507,7 @@ async fn oversized_object_is_stored_as_its_size() {
 
 /// Without an error, Nomad omits the policies that such a token does not have.
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn incomplete_acl_lists_delete_nothing() {
     let fixture = Fixture::new().await;
     *fixture.nomad.faults.token_type.lock() = "client";
@@ -524,7 +524,7 @@ async fn incomplete_acl_lists_delete_nothing() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn equal_names_in_two_clusters_do_not_collide() {
     let fixture = Fixture::new().await;
     let other = Nomad::start().await;
@@ -704,7 +704,7 @@ async fn missed_changes_precede_buffered_events_in_nomads_order_with_their_times
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn emptied_buffer_is_one_gap_for_all_followers_and_only_after_a_change() {
     let fixture = Fixture::new().await;
     let nomad = &fixture.nomad;
@@ -748,7 +748,7 @@ async fn oversized_frame_is_one_gap_although_nomad_repeats_it() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn events_that_arrive_after_a_newer_comparison_are_a_gap() {
     let fixture = Fixture::new().await;
     let nomad = &fixture.nomad;
@@ -766,7 +766,7 @@ async fn events_that_arrive_after_a_newer_comparison_are_a_gap() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn gap_begins_at_the_time_of_the_last_object_although_it_arrived_later() {
     let fixture = Fixture::new().await;
     let nomad = &fixture.nomad;

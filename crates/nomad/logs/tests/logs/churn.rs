@@ -374,7 +374,7 @@ fn sources(file: &Path) -> BTreeSet<String> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn each_line_is_read_once_while_tasks_start_and_end() {
     let seconds = std::env::var("TIDINGS_LOGS_CHURN_SECONDS");
     let seconds: f64 = seconds.map_or(10.0, |seconds| seconds.parse().unwrap());

@@ -96,7 +96,7 @@ async fn until(what: &str, mut is_true: impl FnMut() -> bool) {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn short_task_is_collected_until_its_last_line_is_read() {
     let test = async {
         let node = Node::new().await;
@@ -259,7 +259,7 @@ async fn tasks_are_found_by_lists_without_event_stream() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn logs_of_unlisted_allocation_are_read_after_restart() {
     let test = async {
         let node = Node::new().await;

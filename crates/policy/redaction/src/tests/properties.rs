@@ -88,7 +88,7 @@ fn processor_time() -> Duration {
 /// With quadratic time, a text of eight times the length would need 64 times as long.
 #[test]
 #[cfg(target_os = "linux")]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn time_is_linear_in_repeated_beginnings_of_credentials() {
     let units = "key=|token=$(|password |-token |a_key: |<token>|${token:|://|://a:|@tcp(|:thin:|sk-|eyJ-|eyJa/|bearer a|basic |mysql |\
         -----BEGIN PRIVATE KEY-----$(|-----END PRIVATE KEY-----|\nkind: Secret\ndata: {|[|a=1,|- |a: [\n|token=\"|\"\"\"|password: a |\

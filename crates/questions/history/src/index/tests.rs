@@ -327,7 +327,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 6, max_shrink_iters: 200, ..ProptestConfig::default() })]
 
     #[test]
-    #[ignore = "slow"]
+    #[ignore = "not quick"]
     fn pages_and_counts_equal_a_plain_scan(
         frames in frames(),
         percent_max in prop::sample::select(&[1_000, 1_000, 1_000, 35, 25, 12, 1][..]),

@@ -136,7 +136,7 @@ async fn queue_size_in_bytes_is_limited() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn script_that_runs_too_long_is_killed_with_its_children() {
     let dir = TempDir::new().unwrap();
     let pids = file(&dir, "pids");

@@ -5,7 +5,7 @@ use tidings_serf_node::{Pool, PoolConfig, StopReason};
 use crate::support::{alive, config, eventually, start};
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn second_node_with_a_name_stops() {
     let (first, witness) = (start("twin").await, start("witness").await);
     let address = vec![first.bind_addr().to_string()];
@@ -40,7 +40,7 @@ async fn second_node_with_a_name_stops() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn g9_name_conflict_without_votes_stops_neither_node() {
     let (first, second) = (start("twin").await, start("twin").await);
     let address = vec![first.bind_addr().to_string()];

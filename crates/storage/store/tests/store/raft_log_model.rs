@@ -102,7 +102,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 150, ..ProptestConfig::default() })]
 
     #[test]
-    #[ignore = "slow"]
+    #[ignore = "not quick"]
     fn log_matches_the_model(steps in steps(), cached in any::<bool>()) {
         let dir = tempfile::tempdir().unwrap();
         let config = config(if cached { 1 << 20 } else { 1000 });

@@ -233,7 +233,7 @@ async fn compare(config: BrokerConfig, steps: Vec<Step>, wanted: Wanted, from: u
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
     #[test]
-    #[ignore = "slow"]
+    #[ignore = "not quick"]
     fn g4_subscription_equals_a_plain_filter_with_bounded_polls(
         config in config(),
         steps in prop::collection::vec(step(), 1..40),

@@ -162,7 +162,7 @@ impl DamagedServer {
 
 /// G1, G2: a changed byte in a sealed segment is detected when the line is read.
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn g1_server_with_damaged_segment_is_rebuilt_from_peers() {
     let mut damaged = DamagedServer::stop_one();
     let (name, bytes) = history(&damaged.data_dir).remove(0);
@@ -188,7 +188,7 @@ fn g1_server_with_damaged_segment_is_rebuilt_from_peers() {
 
 /// G2: a server does not start with damage in the middle of its log, where a crash cannot be the cause.
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn g2_server_with_damaged_log_is_rebuilt_from_peers() {
     let mut damaged = DamagedServer::stop_one();
     let log = files(&damaged.data_dir.join("raft"), ".log").remove(0);
@@ -207,7 +207,7 @@ fn g2_server_with_damaged_log_is_rebuilt_from_peers() {
 
 /// G2: a server does not start if both snapshots are damaged, because the log before them is deleted.
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn g2_server_with_damaged_snapshots_is_rebuilt_from_peers() {
     let mut damaged = DamagedServer::stop_one();
     let snapshots = files(&damaged.data_dir.join("snapshots"), ".snap");

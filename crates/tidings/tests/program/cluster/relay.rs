@@ -124,7 +124,7 @@ async fn stream_args(client: Client, mut until: tokio::sync::watch::Receiver<u64
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn g5_killed_relays_and_servers_keep_acknowledged_events_once() {
     let data = tempfile::tempdir().unwrap();
     let mut server = Agent::start(&data.path().join("server"));
@@ -215,7 +215,7 @@ fn relay_spools_events_while_no_server_answers() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn relay_shows_its_role_and_rejects_server_data() {
     let data = tempfile::tempdir().unwrap();
     let server = Agent::start(&data.path().join("server"));
@@ -268,7 +268,7 @@ fn relay_shows_its_role_and_rejects_server_data() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn diff_and_earlier_state_work_through_a_relay() {
     let data = tempfile::tempdir().unwrap();
     let [server_dir, relay_dir] = ["server", "relay"].map(|name| data.path().join(name));

@@ -11,7 +11,7 @@ fn flags(all: &[String]) -> Vec<&str> {
 
 /// G1, G2: every server accepts events, all store the same bytes, and the cluster survives the loss of its leader.
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn three_servers_share_one_timeline_and_survive_the_leader() {
     let mut cluster = Cluster::of_three();
     let first = cluster.servers[0].printed();
@@ -53,7 +53,7 @@ fn three_servers_share_one_timeline_and_survive_the_leader() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn killed_leader_is_replaced_before_the_election_timeout() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
@@ -70,7 +70,7 @@ fn killed_leader_is_replaced_before_the_election_timeout() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn single_server_becomes_a_cluster() {
     let dir = tempfile::tempdir().unwrap();
     // Without --server, as most timelines begin.
@@ -126,7 +126,7 @@ fn server_without_peers_or_bootstrap_is_rejected() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn server_reports_which_peers_it_waits_for() {
     let dir = tempfile::tempdir().unwrap();
     let mut flagged = server_flags("s1");

@@ -172,7 +172,7 @@ fn assert_hides_the_other_team(answer: &Value) {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn team_sees_no_name_of_another_namespace_in_causes_also_through_a_relay() {
     let (dir, runtime) = (
         tempfile::tempdir().unwrap(),

@@ -59,7 +59,7 @@ fn self_signed_certificate_works_for_webhooks() {
 
 /// These are keys with a passphrase or on P-521, and binary files.
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn unusable_keys_and_certificates_get_their_true_cause() {
     let folder = Folder::new();
     folder.self_signed("a");

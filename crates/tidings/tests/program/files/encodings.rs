@@ -25,7 +25,7 @@ const EVENT: &str = "{\"Topic\":~\"A\",\"Type\":\"B\",\"Payload\":{\"Name\":\"Zo
 
 /// The forms are byte order marks, UTF-16, CRLF and no-break spaces.
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn agent_reads_its_files_in_every_form() {
     for form in FORMS {
         let folder = Folder::new();
@@ -75,7 +75,7 @@ fn agent_reads_its_files_in_every_form() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn command_line_reads_its_files_in_every_form() {
     let folder = Folder::new();
     folder.write("token", "0123456789abcdef");
@@ -129,7 +129,7 @@ fn command_line_reads_its_files_in_every_form() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn unreadable_files_are_refused_with_the_cause() {
     let folder = Folder::new();
     let agent = folder.agent("agent", "", &[]);

@@ -15,7 +15,7 @@ const OLD: &str = "old-0123456789abcdef";
 const NEW: &str = "new-0123456789abcdef";
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn server_relay_and_stream_follow_renewed_tokens_and_certificates() {
     let folder = Folder::new();
     folder.self_signed("old");
@@ -92,7 +92,7 @@ fn server_relay_and_stream_follow_renewed_tokens_and_certificates() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn stream_continues_with_a_renewed_token_when_the_previous_one_is_revoked() {
     let folder = Folder::new();
     folder.write("management", OLD);

@@ -39,7 +39,7 @@ fn job(password: &str) -> Value {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn nomad_loses_only_its_credentials_and_comparisons_find_no_change() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let (nomad, dir) = (

@@ -101,7 +101,7 @@ fn stdout(output: &Output) -> String {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn serf_command_output_matches_the_transcript() {
     let start = |name, role, others: &[&str]| {
         let arguments = ["-encrypt", KEY, "-tag", role, "-event-handler", HANDLER];
@@ -176,7 +176,7 @@ fn pool_verbs_follow_tidings_conventions() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn pool_verbs_print_json_for_programs() {
     let member = Member::start("one", &["-encrypt", KEY]);
     let run = |args: &[&str]| output(member.tidings().args(args).args(["--output", "json"]));
@@ -252,7 +252,7 @@ fn text_of_members_cannot_forge_rows_on_a_terminal() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn development_agent_in_a_pool_without_servers_has_a_timeline() {
     let member = Member::start("old", &[]);
     let folder = tempfile::tempdir().unwrap();
@@ -307,7 +307,7 @@ fn addresses_that_cannot_be_joined_are_reported_with_the_reason() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn monitor_runs_until_interrupted_or_agent_leaves() {
     let agent = Member::start("watched", &[]);
     let shown = agent.folder.path().join("shown");

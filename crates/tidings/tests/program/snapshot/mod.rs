@@ -70,7 +70,7 @@ fn restore_can_be_repeated_right_after_a_broken_upload() {
 /// G1, G3: a restore has the same result on all servers, continues the indexes and notifies subscribers. A damaged file
 /// changes nothing.
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn g3_restore_is_identical_on_all_servers_and_announced() {
     let mut cluster = Cluster::of_three_with(SMALL_SEGMENTS);
     let leader = cluster.leader();
@@ -250,7 +250,7 @@ fn g3_restore_is_identical_on_all_servers_and_announced() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn new_cluster_starts_from_a_snapshot_file() {
     let mut cluster = Cluster::of_three();
     put(&cluster.servers[0], "limits", r#"{"max":7}"#);
@@ -387,7 +387,7 @@ fn snapshots_require_the_token() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn secrets_in_snapshots_are_encrypted_or_left_out() {
     let dir = tempfile::tempdir().unwrap();
     let agent = Agent::start(&dir.path().join("data"));

@@ -45,7 +45,7 @@ fn refusal(flags: &[&str], variables: &[(&str, &str)]) -> String {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn demo_has_its_failures_their_causes_and_earlier_states() {
     let data = tempfile::tempdir().unwrap();
     let (agent, stored) = filled_agent(data.path(), &["--demo-until", "2026-03-04T12:00:00Z"]);
@@ -121,7 +121,7 @@ fn demo_has_its_failures_their_causes_and_earlier_states() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn live_demo_stops_cleanly() {
     let data = tempfile::tempdir().unwrap();
     filled_agent(data.path(), &[]).0.stop();

@@ -61,7 +61,7 @@ fn keys(agent: &Agent, args: &[&str]) -> String {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn history_and_stream_select_exactly_and_end() {
     let data = tempfile::tempdir().unwrap();
     let agent = agent_with_allocations(data.path());
@@ -201,7 +201,7 @@ fn empty_answers_are_explained() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn range_before_the_retained_history_is_reported() {
     let data = tempfile::tempdir().unwrap();
     let variables = [
@@ -243,7 +243,7 @@ fn stream_ends_when_until_has_passed() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn long_history_is_complete_and_ends_with_its_pipe_or_ctrl_c() {
     let data = tempfile::tempdir().unwrap();
     let agent = Agent::start(data.path());

@@ -44,7 +44,7 @@ fn assert_has(text: &str, parts: &[&str]) {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn incident_is_listed_watched_remarked_on_and_written_as_a_postmortem() {
     let data = tempfile::tempdir().unwrap();
     let agent = Agent::start(data.path());

@@ -143,7 +143,7 @@ fn same_id_is_published_once() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn ten_thousand_published_lines_keep_their_order() {
     const LINES: u64 = 10_000;
     let data = tempfile::tempdir().unwrap();
@@ -212,7 +212,7 @@ fn array_and_indented_json_are_published_like_lines() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn entries_can_be_put_read_listed_and_deleted() {
     let data = tempfile::tempdir().unwrap();
     let agent = Agent::start(data.path());
@@ -369,7 +369,7 @@ fn status_shows_a_ready_agent() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn readiness_needs_no_token() {
     let data = tempfile::tempdir().unwrap();
     let token = data.path().join("token");
@@ -475,7 +475,7 @@ fn guarded_agent_prints_the_variables_that_clients_need() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn stream_survives_agent_crashes() {
     let data = tempfile::tempdir().unwrap();
     let agent = Agent::start(data.path());
@@ -511,7 +511,7 @@ fn stream_survives_agent_crashes() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn publisher_survives_an_agent_crash() {
     let data = tempfile::tempdir().unwrap();
     let agent = Agent::start(data.path());
@@ -704,7 +704,7 @@ fn stream_warns_about_a_reset_timeline() {
 
 /// Reading the snapshot into memory before decoding it would need the size of the state once more.
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn start_needs_memory_for_one_copy_of_the_state() {
     const ENTRIES: u64 = 60;
     const ENTRY_BYTES: u64 = 1_000_000;
@@ -729,7 +729,7 @@ fn start_needs_memory_for_one_copy_of_the_state() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn counters_are_managed_and_keep_their_last_event_across_a_crash() {
     let folder = tempfile::tempdir().unwrap();
     let agent = Agent::start(folder.path());

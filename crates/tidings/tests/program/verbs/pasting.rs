@@ -72,7 +72,7 @@ fn title_times_and_paths_of_a_difference_can_be_typed() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn object_is_found_by_its_kind() {
     let data = tempfile::tempdir().unwrap();
     let agent = Agent::start(data.path());

@@ -158,7 +158,7 @@ fn publish(agent: &Agent, numbers: std::ops::RangeInclusive<u64>) {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn g7_killed_agent_resumes_webhook_delivery() {
     let dir = tempfile::tempdir().unwrap();
     let mut agent = Agent::start(dir.path());
@@ -204,7 +204,7 @@ fn sender(cluster: &Cluster, webhook: &str) -> usize {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn g7_another_server_resumes_webhook_delivery() {
     let mut cluster = Cluster::of_three();
     let receiver = Receiver::start();
@@ -230,7 +230,7 @@ fn g7_another_server_resumes_webhook_delivery() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn g7_servers_share_webhooks_and_take_over() {
     let mut cluster = Cluster::of_three();
     let receivers: Vec<Receiver> = (0..12).map(|_| Receiver::start()).collect();
@@ -368,7 +368,7 @@ fn answering(body: &'static str) -> (String, Arc<Mutex<Vec<String>>>) {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn proxy_of_the_environment_is_used_or_reported() {
     let dir = tempfile::tempdir().unwrap();
     let (proxy, proxied) = answering("");
@@ -407,7 +407,7 @@ fn proxy_of_the_environment_is_used_or_reported() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn webhooks_follow_changes_of_the_systems_ca_certificates() {
     let [dir, other_dir] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let path = |name: &str| dir.path().join(name).display().to_string();

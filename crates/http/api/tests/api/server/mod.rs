@@ -134,7 +134,7 @@ async fn unknown_paths_and_methods_are_rejected() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn only_health_checks_work_without_the_token() {
     let server = Server::with(|config| config.http.token = Token::new("secret")).await;
     let requests: [(&str, &str, u16); 9] = [
@@ -417,7 +417,7 @@ async fn g8_unread_http2_stream_is_ended() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn g8_slowly_read_http2_stream_continues() {
     // A busy machine can pause this client for longer than a short limit.
     for seconds in [2, 6, 18] {

@@ -311,7 +311,7 @@ async fn connections_count_from_before_the_handshake() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn g8_unread_tls_connection_is_closed() {
     let certificates = Certificates::new();
     let tls = certificates.server("tidings.test", false);

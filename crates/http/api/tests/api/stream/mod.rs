@@ -568,7 +568,7 @@ async fn damaged_history_cuts_the_stream_and_is_counted() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn stalled_subscriber_is_disconnected_without_affecting_others() {
     let server = Server::with(|config| {
         // Far above the pauses of the subscriber that reads, also on a busy machine.
@@ -674,7 +674,7 @@ async fn indexes_after_retention(query: &str) -> (Server, Vec<u64>) {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn overtaken_subscriber_continues_with_the_oldest_frame() {
     let (server, indexes) = indexes_after_retention("").await;
     assert_eq!(indexes[indexes.len() - 5..], [60, 61, 62, 63, 64]);
@@ -684,7 +684,7 @@ async fn overtaken_subscriber_continues_with_the_oldest_frame() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn overtaken_strict_subscriber_is_disconnected() {
     let (server, indexes) = indexes_after_retention("&strict=true").await;
     assert!(indexes.len() < 60);

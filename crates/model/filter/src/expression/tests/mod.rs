@@ -82,7 +82,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
     #[test]
-    #[ignore = "slow"]
+    #[ignore = "not quick"]
     fn shortcuts_give_the_result_of_the_evaluator(filter in filter(), lines in vec(line(), 20)) {
         prop_assume!(Expression::compile(&filter).is_ok());
         let rules = registered_rules();
@@ -114,7 +114,7 @@ proptest! {
     }
 
     #[test]
-    #[ignore = "slow"]
+    #[ignore = "not quick"]
     fn conditions_of_searches_are_sound(search in search(), lines in vec(line(), 20)) {
         let expression = Expression::with_search(None, &search).unwrap();
         for rules in [tidings_fixtures::rules().clone(), registered_rules()] {

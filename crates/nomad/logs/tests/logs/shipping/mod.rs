@@ -114,7 +114,7 @@ async fn until_messages(path: &Path, expected: &[&str]) {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn each_line_is_shipped_once_despite_rotation_and_restart() {
     let node = Node::new();
     let out = node.path("out.ndjson");
@@ -302,7 +302,7 @@ async fn lines_are_in_order_within_a_millisecond_in_elasticsearch() {
 
 /// Elasticsearch rejects lines of one index within a response with status 200.
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn line_that_elasticsearch_refuses_waits_and_delays_no_other_file() {
     for status in [403, 404] {
         let node = Node::new();
@@ -339,7 +339,7 @@ async fn line_that_elasticsearch_refuses_waits_and_delays_no_other_file() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn request_that_target_refuses_delays_no_other_file() {
     let node = Node::new();
     let loki = Loki::new();
@@ -376,7 +376,7 @@ async fn request_that_target_refuses_delays_no_other_file() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn empty_lines_do_not_exceed_size_of_request() {
     const LINES: usize = 300_000;
     let node = Node::new();
@@ -395,7 +395,7 @@ async fn empty_lines_do_not_exceed_size_of_request() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn size_of_requests_recovers_after_the_target_rejected_one() {
     let node = Node::new();
     let loki = Loki::new();

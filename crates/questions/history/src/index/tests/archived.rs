@@ -104,7 +104,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 4, max_shrink_iters: 200, ..ProptestConfig::default() })]
 
     #[test]
-    #[ignore = "slow"]
+    #[ignore = "not quick"]
     fn answers_across_tiers_equal_a_plain_scan(
         frames in frames(),
         percent_max in prop::sample::select(&[1_000, 1_000, 1_000, 8, 5][..]),
@@ -124,7 +124,7 @@ proptest! {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn rare_key_word_or_id_reads_a_small_part_of_the_archived_indexes() {
     for (question, found, read_max) in [
         (of_key("k1500"), 1_500, 1),

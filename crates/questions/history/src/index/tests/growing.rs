@@ -93,7 +93,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 2, max_shrink_iters: 200, ..ProptestConfig::default() })]
 
     #[test]
-    #[ignore = "slow"]
+    #[ignore = "not quick"]
     fn draft_answers_like_a_plain_scan_and_gives_the_file_of_a_single_pass(
         frames in frames(),
         questions in questions(),

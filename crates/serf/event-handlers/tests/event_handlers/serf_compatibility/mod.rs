@@ -64,7 +64,7 @@ fn query(name: &str, payload: &'static str) -> QueryParams {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn scripts_receive_the_same_input_as_from_serf_agents() {
     let dir = TempDir::new().unwrap();
     let log = dir.path().join("got");

@@ -51,7 +51,7 @@ fn events_are_gossiped_immediately() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn events_arrive_once_and_in_order_despite_loss() {
     let mut pool = all_tidings(10);
     pool.loss = 10;
@@ -98,7 +98,7 @@ fn reconnected_member_receives_missed_events() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn long_payloads_reach_every_member() {
     let mut pool = all_tidings(8);
     let payload: String = (0..1 << 17).map(|number| format!("{number:08}")).collect();

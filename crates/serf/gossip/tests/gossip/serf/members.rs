@@ -22,7 +22,7 @@ fn assert_no_failures(pool: &mut Pool) {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn idle_pool_has_no_suspicions() {
     let mut pool = Pool::joined(20);
     pool.run_seconds(300);

@@ -124,7 +124,7 @@ async fn next_leader_continues_while_an_upload_of_the_former_one_hangs() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn new_server_copies_only_what_the_archive_lacks() {
     let bucket = Arc::new(MemoryBucket::new("memory://a"));
     // These servers keep all segments.
@@ -162,7 +162,7 @@ async fn new_server_copies_only_what_the_archive_lacks() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn archive_begins_once_the_last_server_is_upgraded() {
     let bucket = Arc::new(MemoryBucket::new("memory://a"));
     let mut cluster = Cluster::default();

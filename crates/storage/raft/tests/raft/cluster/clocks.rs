@@ -10,7 +10,7 @@ fn waits_for(replica: &Replica) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn server_with_wrong_clock_joins_after_correction() {
     let cluster = Cluster::of_three().await;
     let leader = cluster.leader().await;
@@ -108,7 +108,7 @@ fn times(server: &Server) -> Vec<String> {
 
 /// Clocks differ in both directions, and each server becomes leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn recorded_times_never_decrease_and_clock_drift_is_reported() {
     let cluster = Cluster::of_three().await;
     let seconds = [50, -50, 40_000, -90_000, 10, -10];

@@ -66,7 +66,7 @@ async fn cluster_with_small_limits() -> Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn many_large_messages_stay_within_memory_budget() {
     let cluster = cluster_with_small_limits().await;
     let leader = cluster.leader().await;

@@ -23,7 +23,7 @@ fn server(name: &str) -> Server {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn server_that_was_down_erases_the_segments_that_the_leader_still_had() {
     let mut cluster = Cluster::of(["a", "b", "c"].map(server)).await;
     let at = cluster.leader().await;
@@ -74,7 +74,7 @@ async fn server_that_was_down_erases_the_segments_that_the_leader_still_had() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn recovered_server_completes_an_erasure_of_its_former_cluster() {
     let cluster = Cluster::of(["a", "b", "c"].map(server)).await;
     let at = cluster.leader().await;

@@ -9,9 +9,7 @@ use std::{
 use tidings_raft::{ProposeError, Replica};
 use tokio::time;
 
-use crate::cluster::support::{
-    Cluster, Server, WAIT_MAX, count, in_time, publish, publish_one, until,
-};
+use crate::cluster::support::{Cluster, Server, count, in_time, publish, publish_one, until};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stopping_leader_transfers_leadership_without_losing_events() {
@@ -64,7 +62,7 @@ async fn stopping_leader_transfers_leadership_without_losing_events() {
 
 /// The event can never be committed, but the caller still gets a response.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn publisher_at_a_leader_without_majority_gets_a_response() {
     const ANSWER_WAIT_MAX: Duration = Duration::from_secs(4);
     let servers = ["a", "b", "c"].map(|name| {
@@ -76,7 +74,8 @@ async fn publisher_at_a_leader_without_majority_gets_a_response() {
     let leader = cluster.leader().await;
     let left = cluster.replicas.remove(leader);
     cluster.replicas.clear();
-    let response = time::timeout(WAIT_MAX, left.propose(publish("hopeless"))).await;
+    // The default limit of 30 s must not pass for the configured one.
+    let response = time::timeout(Duration::from_secs(29), left.propose(publish("hopeless"))).await;
     assert!(
         matches!(
             response,

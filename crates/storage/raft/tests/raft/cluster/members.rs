@@ -17,7 +17,7 @@ fn role_of(replica: &Replica, name: &str) -> Option<MemberRole> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn removed_server_stops_and_cannot_rejoin() {
     let mut cluster = Cluster::of_three().await;
     let leader = cluster.leader().await;
@@ -151,7 +151,7 @@ async fn leadership_transfers_by_name_and_leader_removes_itself() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn standby_votes_only_after_promotion() {
     let mut cluster = Cluster::of_three().await;
     let server = Server::new("d");
@@ -325,7 +325,7 @@ async fn member_addresses_are_recorded_and_discoverable() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn read_barrier_covers_acknowledged_events_or_fails() {
     let mut cluster = Cluster::of_three().await;
     let leader = cluster.leader().await;

@@ -14,7 +14,7 @@ use crate::{
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn restarted_server_serves_only_after_a_leader_or_without_a_sign_of_an_erasure() {
     let mut cluster = Cluster::of_three().await;
     let at = cluster.leader().await;

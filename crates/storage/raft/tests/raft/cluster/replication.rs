@@ -107,7 +107,7 @@ async fn forwarded_groups_keep_their_order() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn ids_count_per_namespace_once_the_last_server_is_upgraded() {
     let mut cluster = Cluster::default();
     for (name, version) in [("a", None), ("b", None), ("c", Some(2))] {

@@ -63,7 +63,7 @@ fn entries(replica: &Replica) -> BTreeMap<String, Vec<u8>> {
 /// G1, G3: a restore through one server has the same result on all servers, although events are published
 /// meanwhile and the leader changes several times, once because it crashes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn g1_restore_survives_leader_changes_on_all_servers() {
     let mut cluster = Cluster::of_three().await;
     let leader = cluster.leader().await;

@@ -109,7 +109,7 @@ async fn read_to(subscription: &mut Subscription, last: Index) -> (Vec<Index>, b
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn new_servers_receive_a_compressed_history_in_their_own_format() {
     let servers = ["a", "b", "c"].map(|name| {
         let mut server = Server::purging(name, 4000);
@@ -157,7 +157,7 @@ async fn new_servers_receive_a_compressed_history_in_their_own_format() {
 
 /// G1, G4.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn new_server_receives_snapshot_after_log_purge() {
     let mut cluster = start_purging_cluster(4000).await;
     publish_many(&cluster.replicas[0], "e", 100, 20).await;
@@ -205,7 +205,7 @@ async fn new_server_receives_snapshot_after_log_purge() {
 
 /// The server keeps the segments that it has already.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn returning_server_receives_only_missing_history() {
     let mut cluster = start_purging_cluster(20_000).await;
     publish_many(&cluster.replicas[0], "e", 400, 200).await;
@@ -233,7 +233,7 @@ async fn returning_server_receives_only_missing_history() {
 
 /// G4: the subscriptions end when a snapshot replaces the state. Subscribers reconnect and miss no frame.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn subscribers_miss_nothing_when_a_snapshot_is_installed() {
     let mut cluster = start_purging_cluster(4000).await;
     let proxy = Proxy::new().await;
@@ -298,7 +298,7 @@ async fn purge_logs_except(cluster: &Cluster, one: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn interrupted_snapshot_transfer_resumes() {
     let mut cluster = start_purging_cluster(2 << 20).await;
     publish_many(&cluster.replicas[0], "e", 150, LARGE).await;
@@ -323,7 +323,7 @@ async fn interrupted_snapshot_transfer_resumes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn corrupted_snapshot_data_is_rejected_and_sent_again() {
     let mut cluster = start_purging_cluster(2 << 20).await;
     publish_many(&cluster.replicas[0], "e", 100, LARGE).await;
@@ -340,7 +340,7 @@ async fn corrupted_snapshot_data_is_rejected_and_sent_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn retention_does_not_break_a_snapshot_transfer() {
     let mut cluster = start_purging_cluster(1 << 20).await;
     publish_many(&cluster.replicas[0], "e", 160, LARGE).await;
@@ -384,7 +384,7 @@ async fn retention_does_not_break_a_snapshot_transfer() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn new_leader_resumes_a_snapshot_transfer() {
     let mut cluster = start_purging_cluster(1 << 20).await;
     publish_many(&cluster.replicas[0], "e", 160, LARGE).await;

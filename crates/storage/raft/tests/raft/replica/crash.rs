@@ -127,7 +127,7 @@ async fn run_steps(steps: &[Step], interrupted: bool) -> (Vec<Outcome>, Vec<u8>,
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn crashes_and_restarts_do_not_change_results() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let config = ProptestConfig {

@@ -269,7 +269,7 @@ async fn erasure_continues_after_a_crash_at_each_obstacle() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn lasting_problem_is_recorded_until_it_ends() {
     let (mut server, hook) = (server(), ErasureHook::new("the test"));
     server.config.erasure_hooks.push(hook.clone());

@@ -52,7 +52,7 @@ async fn large_log_triggers_a_snapshot() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn large_state_is_saved_only_after_as_much_log() {
     let mut server = Server::new();
     server.config.disk.snapshot_log_bytes = 10_000;

@@ -208,7 +208,7 @@ async fn snapshot_of_another_timeline_needs_explicit_scope() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn damaged_snapshot_is_rejected_without_changes() {
     let mut server = Server::new();
     let replica = open_with_entries(&mut server).await;

@@ -148,7 +148,7 @@ fn read_listed(reader: &HistoryFiles, mut frames: &[Index], bytes_max: usize) ->
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn compressed_history_answers_like_the_plain_one() {
     let twins = twins([(); 2].map(|()| tempfile::tempdir().unwrap()));
     let sizes = sample::select(vec![1, 700, 64 << 10, 240 << 10, 480 << 10, usize::MAX]);

@@ -370,7 +370,7 @@ fn filtered_read_skips_frames_that_cannot_match() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn torn_end_is_cut_off_at_any_offset() {
     let source = tempfile::tempdir().unwrap();
     let mut frames = Frames::new();
@@ -432,7 +432,7 @@ fn torn_end_is_cut_off_at_any_offset() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn flipped_byte_is_never_returned() {
     let source = tempfile::tempdir().unwrap();
     let batches = three_segments(source.path());
@@ -626,7 +626,7 @@ fn batches_must_be_consecutive() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn readers_continue_while_segments_are_sealed_and_removed() {
     let dir = tempfile::tempdir().unwrap();
     let mut history = open(dir.path());
@@ -749,7 +749,7 @@ impl Harm {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn crash_during_a_seal_loses_no_durable_frames() {
     let source = tempfile::tempdir().unwrap();
     let batches = three_segments(source.path());

@@ -38,7 +38,7 @@ fn role(agent: &Agent, name: &str) -> Option<String> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn any_server_lists_all_and_transfers_leadership() {
     let cluster = Cluster::of_three();
     for server in &cluster.servers {
@@ -77,7 +77,7 @@ fn any_server_lists_all_and_transfers_leadership() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn removed_server_is_replaced_under_the_same_name() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.servers[cluster.leader()].status();
@@ -105,7 +105,7 @@ fn removed_server_is_replaced_under_the_same_name() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn standby_replaces_a_dead_server() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.servers[cluster.leader()].status();
@@ -197,7 +197,7 @@ const SMALL_SEGMENTS: &str = "[store]\nsegment_bytes = \"1MiB\"\n";
 
 /// G1, G2: a comparison of the servers finds a changed byte on one server's disk.
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn g1_verify_cluster_locates_a_damaged_frame() {
     let mut cluster = Cluster::of_three_with(SMALL_SEGMENTS);
     damage_frame(&mut cluster);
@@ -237,7 +237,7 @@ fn g1_verify_cluster_locates_a_damaged_frame() {
 
 /// G2: a server never sends a line that differs from what was written.
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn g2_damaged_line_is_never_served() {
     let mut cluster = Cluster::of_three_with(SMALL_SEGMENTS);
     let begin = damage_frame(&mut cluster);
@@ -276,7 +276,7 @@ fn header<'a>(answer: &'a str, name: &str) -> &'a str {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn raft_follower_reports_time_since_leader_contact() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.servers.remove(cluster.leader());
@@ -364,7 +364,7 @@ struct Publisher {
 
 /// G2: no publish fails while the servers are restarted one by one.
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn g2_rolling_restart_fails_no_publish() {
     let mut cluster = Cluster::of_three();
     let done = Arc::new(AtomicBool::new(false));

@@ -51,7 +51,7 @@ fn history_text(data_dir: &Path) -> String {
 
 /// Also: old servers that return cannot join or change the new cluster.
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn surviving_server_is_recovered_and_grows_to_three() {
     let mut cluster = Cluster::of_three_with(SMALL);
     let [name, lost @ ..] = leader_first(&cluster);
@@ -159,7 +159,7 @@ fn surviving_server_is_recovered_and_grows_to_three() {
 
 /// There is no recovery while the cluster runs, or without confirmation.
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn recovery_is_rejected_while_it_could_harm() {
     let mut cluster = Cluster::of_three();
     cluster.servers[0].ok(&["publish", "Deploy", "Done"]);
@@ -185,7 +185,7 @@ fn recovery_is_rejected_while_it_could_harm() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn dead_server_is_logged_once_and_again_when_it_is_back() {
     let mut cluster = Cluster::of_three();
     let [leader, dead, _] = leader_first(&cluster);

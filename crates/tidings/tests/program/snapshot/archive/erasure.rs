@@ -34,7 +34,7 @@ fn objects_with(site: &Site, timeline: &str, secret: &str) -> Vec<PathBuf> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn restores_use_the_replaced_objects_and_bring_no_erased_bytes_back() {
     const FIRST: &str = "first-fake-secret";
     const SECOND: &str = "second-fake-secret";

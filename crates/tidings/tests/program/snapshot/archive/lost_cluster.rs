@@ -32,7 +32,7 @@ fn store_snapshot(site: &Site, agent: Agent, more: &str) -> Agent {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn lost_cluster_continues_with_all_archived_events_and_matching_entries() {
     let site = Site::new();
     let old = site.start("old", "");
@@ -121,7 +121,7 @@ fn lost_cluster_continues_with_all_archived_events_and_matching_entries() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn old_and_new_cluster_leave_each_others_objects_alone() {
     let site = Site::new();
     let old = site.start("old", "");
@@ -186,7 +186,7 @@ fn old_and_new_cluster_leave_each_others_objects_alone() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn key_encrypts_the_snapshots_and_keeps_their_secrets() {
     let site = Site::new();
     let (key, other_key) = (site.path("key"), site.path("other-key"));
@@ -236,7 +236,7 @@ fn key_encrypts_the_snapshots_and_keeps_their_secrets() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn restore_names_lost_objects_and_keeps_the_events_after_them() {
     let site = Site::new();
     let old = site.start("old", "");

@@ -12,7 +12,7 @@ use crate::real_agent::{describe, eventually, output, tidings};
 use crate::snapshot::{newest, text};
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn every_check_names_missing_and_damaged_objects() {
     let site = Site::new();
     let agent = site.start("s1", "");
@@ -59,7 +59,7 @@ fn every_check_names_missing_and_damaged_objects() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn snapshot_file_refers_to_the_archived_frames() {
     let site = Site::new();
     let old = site.start("old", "");
@@ -103,7 +103,7 @@ fn snapshot_file_refers_to_the_archived_frames() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn rebuilt_and_recovered_servers_keep_the_archived_history() {
     let site = Site::new();
     let mut cluster = Cluster::of_three_with(&site.configure(""));

@@ -11,7 +11,7 @@ use crate::real_agent::{Agent, eventually};
 use crate::snapshot::{newest, text};
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn deleted_oldest_and_newest_segments_are_faults_despite_a_retention() {
     let site = Site::new();
     let agent = site.start("s1", "retention_age = \"730d\"\n");
@@ -38,7 +38,7 @@ fn deleted_oldest_and_newest_segments_are_faults_despite_a_retention() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn verify_checks_the_timeline_of_the_data_directory_after_a_trial_restore() {
     let site = Site::new();
     let (config, data_dir) = (site.path("tidings.toml"), site.path("s1"));
@@ -76,7 +76,7 @@ fn verify_checks_the_timeline_of_the_data_directory_after_a_trial_restore() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn snapshots_continue_while_the_manifest_cannot_be_replaced() {
     let site = Site::new();
     let agent = site.start("s1", FREQUENT_SNAPSHOTS);

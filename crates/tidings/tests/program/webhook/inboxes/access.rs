@@ -31,7 +31,7 @@ fn start_with_token(dir: &Path) -> Agent {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn team_owns_its_inbox_which_publishes_with_its_rights_also_through_a_relay() {
     let dir = tempfile::tempdir().unwrap();
     let server = start_with_token(dir.path());

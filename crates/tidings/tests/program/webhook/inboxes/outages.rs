@@ -23,7 +23,7 @@ fn backup(name: impl std::fmt::Display) -> Vec<u8> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn killed_leader_fails_no_request_and_repeats_no_event() {
     let mut cluster = Cluster::of_three();
     let mapping = file(
@@ -95,7 +95,7 @@ fn killed_leader_fails_no_request_and_repeats_no_event() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn server_without_a_majority_keeps_deliveries_on_its_disk() {
     let mut cluster = Cluster::of_three();
     let secret = add(cluster.server("s1"), "am", &["--from", "alertmanager"]);
@@ -134,7 +134,7 @@ fn server_without_a_majority_keeps_deliveries_on_its_disk() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn alerts_that_several_senders_repeat_at_several_servers_fire_and_resolve_once() {
     // No ID is remembered for long.
     let cluster = Cluster::of_three_with("[timeline]\ndedupe_age = \"1s\"\n");
@@ -179,7 +179,7 @@ fn alerts_that_several_senders_repeat_at_several_servers_fire_and_resolve_once()
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn relay_with_a_full_spool_answers_503_and_one_without_inboxes_gets_no_keys() {
     let dir = tempfile::tempdir().unwrap();
     let mut server = Agent::start(&dir.path().join("server"));
@@ -200,7 +200,7 @@ fn relay_with_a_full_spool_answers_503_and_one_without_inboxes_gets_no_keys() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn relay_authenticates_and_keeps_deliveries_without_servers_also_after_a_crash() {
     let dir = tempfile::tempdir().unwrap();
     let (server_dir, relay_dir) = (dir.path().join("server"), dir.path().join("relay"));

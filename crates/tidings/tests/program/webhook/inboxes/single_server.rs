@@ -76,7 +76,7 @@ fn delivery_that_comes_twice_is_one_event_also_after_a_crash() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn unmappable_body_is_stored_listed_and_mapped_again() {
     let dir = tempfile::tempdir().unwrap();
     let agent = start(&dir.path().join("data"));
@@ -179,7 +179,7 @@ fn text_of_a_sender_cannot_control_the_terminal() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn signature_covers_the_compressed_body_and_size_is_limited_twice() {
     let dir = tempfile::tempdir().unwrap();
     let agent = start(dir.path());
@@ -222,7 +222,7 @@ fn signature_covers_the_compressed_body_and_size_is_limited_twice() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn secret_rotates_without_a_gap_and_wrong_ones_do_not_lock_out_the_sender() {
     let dir = tempfile::tempdir().unwrap();
     let agent = start(&dir.path().join("data"));
@@ -293,7 +293,7 @@ fn own_port_serves_only_deliveries() {
 
 /// A 503 would make the sender repeat it without end. The tests of the API cover the 503 for further requests.
 #[test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 fn delivery_that_expands_beyond_the_budget_is_stored() {
     let dir = tempfile::tempdir().unwrap();
     let limit = [("TIDINGS_LIMITS_BUFFERED_BYTES", "16MiB")];

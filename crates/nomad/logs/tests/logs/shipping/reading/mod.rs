@@ -115,7 +115,7 @@ fn nanos(time: SystemTime) -> u128 {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn files_that_rotate_during_a_hanging_request_arrive_with_their_times() {
     let (node, target) = (Node::new(), HangingLoki::start().await);
     let shipper = node.ship(target.direct.clone());
@@ -207,7 +207,7 @@ async fn files_deleted_before_the_installation_are_no_loss() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "not quick"]
 async fn last_line_without_line_feed_is_shipped_after_a_pause_and_at_a_stop() {
     let node = Node::new();
     let out = node.path("out");

@@ -14,26 +14,35 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
-use crate::artifacts::{self, Artifact};
+use super::artifacts::{self, Artifact};
+use super::suites::Suite;
 use crate::child::run_all_lines;
 use crate::commands::output;
 
-/// Processes that run at once, for each processor.
-const PROGRAMS_PER_PROCESSOR: usize = 2;
 /// The modules that take longest. They start first, so that no processor is idle at the end.
-const SLOWEST: [&str; 12] = [
+const SLOWEST: &[&str] = &[
     "interop/sdk",
     "interop/logs",
     "interop/cluster",
     "interop/archive",
     "interop/serf",
     "interop/nomad",
-    "interop/packages",
     "interop/delivery",
     "interop/kubernetes",
     "interop/guides",
     "interop/crash",
     "interop/gluster",
+    "program/snapshot",
+    "program/cluster",
+    "interop/hostile",
+    "raft/cluster",
+    "program/webhook",
+    "program/verify_history",
+    "interop/released",
+    "program/verbs",
+    "raft/replica",
+    "interop/erasure",
+    "nomad_follower/following",
 ];
 
 /// A process that runs tests: the unit tests of a crate, or one top-level module of integration tests.
@@ -43,13 +52,20 @@ pub struct TestProgram {
     command: Command,
 }
 
+/// The limits within which test programs run.
+#[derive(Clone, Copy)]
+pub struct Limits {
+    /// Processes that run at once, for each processor.
+    pub per_processor: usize,
+    /// How long one process may take.
+    pub time: Duration,
+}
+
 /// How test programs are started.
 #[derive(Default)]
 pub struct Launch {
     /// Arguments of the test harness.
     pub arguments: Vec<String>,
-    /// Only the tests whose path contains this text run.
-    pub filter: Option<String>,
     /// Further environment variables.
     pub environment: Vec<(OsString, OsString)>,
 }
@@ -65,28 +81,33 @@ pub struct Finished {
 // === impl TestProgram ===
 
 impl TestProgram {
-    /// Builds with a command `cargo test`, whose environment the programs get as well. They run the slow tests too.
-    pub fn build(cargo_test: &mut Command) -> Result<Vec<TestProgram>> {
-        Self::build_matching(cargo_test, None)
+    /// Like [`Self::build`], for the tests of a suite.
+    pub(super) fn build_suite(cargo_test: &mut Command, suite: Suite) -> Result<Vec<TestProgram>> {
+        Self::build(cargo_test, |program, test| {
+            Suite::of(program, test) == suite
+        })
     }
 
-    /// Like [`Self::build`], for the tests whose path contains a text.
-    pub fn build_matching(
+    /// Builds with a command `cargo test`, whose environment the programs get as well. They run the selected tests, even
+    /// those with `#[ignore]`.
+    pub fn build(
         cargo_test: &mut Command,
-        filter: Option<&str>,
+        is_selected: impl Fn(&str, &str) -> bool,
     ) -> Result<Vec<TestProgram>> {
+        // Tests that run cargo must not inherit our wrapper of the compiler.
         let variables = cargo_test.get_envs();
+        let variables =
+            variables.filter(|(name, _)| !name.as_encoded_bytes().ends_with(b"_WRAPPER"));
         let variables = variables.filter_map(|(name, value)| Some((name.into(), value?.into())));
         let launch = Launch {
             arguments: vec!["--include-ignored".to_owned()],
-            filter: filter.map(str::to_owned),
             environment: variables.collect(),
         };
         let mut built = Vec::new();
         artifacts::build(cargo_test, |artifact| built.push(artifact))?;
         let mut programs = Vec::new();
         for artifact in &built {
-            programs.extend(launch.programs(artifact)?);
+            programs.extend(launch.programs(artifact, |test| is_selected(artifact.name(), test))?);
         }
         programs.sort_by_key(TestProgram::rank);
         Ok(programs)
@@ -113,16 +134,21 @@ impl TestProgram {
 // === impl Launch ===
 
 impl Launch {
-    /// The processes that together run each test of an artifact once.
-    pub fn programs(&self, artifact: &Artifact) -> Result<Vec<TestProgram>> {
+    /// The processes that together run each selected test of an artifact once.
+    pub(super) fn programs(
+        &self,
+        artifact: &Artifact,
+        is_selected: impl Fn(&str) -> bool,
+    ) -> Result<Vec<TestProgram>> {
         let Some(file) = artifact.test_program() else {
             return Ok(Vec::new());
         };
         let mut list = self.command(file, artifact.package());
-        let list = output(list.arg("--list").args(&self.filter))
+        let list = output(list.arg("--list"))
             .with_context(|| format!("cannot list the tests of {}", file.display()))?;
         let mut processes = BTreeMap::new();
-        for test in list.lines().filter_map(|line| line.strip_suffix(": test")) {
+        let tests = list.lines().filter_map(|line| line.strip_suffix(": test"));
+        for test in tests.filter(|test| is_selected(test)) {
             let name = match test.split_once("::") {
                 Some((module, _)) if artifact.has_integration_tests() => {
                     format!("{}/{module}", artifact.name())
@@ -154,7 +180,7 @@ impl Launch {
 /// Runs all programs, and passes on each as soon as it has finished. The iterator may wait for a build.
 pub fn run_all(
     programs: impl Iterator<Item = TestProgram> + Send,
-    limit: Duration,
+    limits: Limits,
     on_finished: impl FnMut(Finished) + Send,
 ) {
     let processors = thread::available_parallelism().map_or(1, usize::from);
@@ -162,10 +188,10 @@ pub fn run_all(
     let on_finished = Mutex::new(on_finished);
     let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).next();
     thread::scope(|scope| {
-        for _ in 0..processors * PROGRAMS_PER_PROCESSOR {
+        for _ in 0..processors * limits.per_processor {
             scope.spawn(|| {
                 while let Some(program) = next() {
-                    let finished = program.run(limit);
+                    let finished = program.run(limits.time);
                     on_finished.lock().unwrap_or_else(PoisonError::into_inner)(finished);
                 }
             });
@@ -188,12 +214,10 @@ mod tests {
             "filenames": [],
             "executable": std::env::current_exe().unwrap(),
         });
-        let launch = Launch {
-            filter: Some(filter.to_owned()),
-            ..Launch::default()
-        };
         let artifact = serde_json::from_value(artifact).unwrap();
-        launch.programs(&artifact).unwrap()
+        Launch::default()
+            .programs(&artifact, |test| test.contains(filter))
+            .unwrap()
     }
 
     #[test]
@@ -236,7 +260,11 @@ mod tests {
             TestProgram { name, command }
         });
         let mut ends = Vec::new();
-        run_all(programs, Duration::from_secs(60), |finished| {
+        let limits = Limits {
+            per_processor: 2,
+            time: Duration::from_secs(60),
+        };
+        run_all(programs, limits, |finished| {
             ends.push((finished.output, finished.end.is_ok()));
         });
         ends.sort();

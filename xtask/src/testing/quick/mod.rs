@@ -1,4 +1,4 @@
-//! `cargo xtask test --quick`: runs the tests that a change can affect, except slow ones and those that need other
+//! `cargo xtask test --quick`: runs the tests that a change can affect, except longer ones and those that need other
 //! programs.
 //!
 //! It asks cargo for all test programs, and cargo compiles only the outdated ones. A selection of packages would have
@@ -17,15 +17,18 @@ use anyhow::Result;
 
 use self::packages::Packages;
 use self::selection::Selection;
-use crate::artifacts;
 use crate::steps::Steps;
-use crate::test_programs::{Launch, TestProgram};
+use crate::testing::artifacts;
+use crate::testing::programs::{Launch, Limits, TestProgram};
 use crate::workspace::Workspace;
 
 /// Tests that run at once in each process. Most of them wait for timers, sockets or the disk.
 const THREADS_PER_PROGRAM: usize = 8;
-/// How long one process may take. Its tests give up waiting after a minute.
-const PROGRAM_LIMIT: Duration = Duration::from_secs(5 * 60);
+/// The tests give up waiting after a minute.
+const LIMITS: Limits = Limits {
+    per_processor: 2,
+    time: Duration::from_secs(5 * 60),
+};
 
 /// Tests what has changed since a revision. By default, that is the uncommitted work, or else the last commit.
 pub fn test(workspace: &Workspace, since: Option<&str>) -> Result<ExitCode> {
@@ -40,14 +43,14 @@ pub fn test(workspace: &Workspace, since: Option<&str>) -> Result<ExitCode> {
     let (sender, programs) = mpsc::channel();
     let built = thread::scope(|scope| {
         let build = scope.spawn(|| build(workspace, selection, sender));
-        steps.test_programs("quick tests", programs, PROGRAM_LIMIT);
+        steps.test_programs("quick tests", programs, LIMITS);
         build.join()
     });
     if let Err(error) = built.unwrap_or_else(|panic| std::panic::resume_unwind(panic)) {
         steps.fail("build", &format!("{error:#}"));
     }
     println!(
-        "\nleft to `cargo xtask test`: {} slow tests of these programs, the doctests, and `interop/tests`",
+        "\nleft to `cargo xtask test --all`: {} longer tests of these programs, the doctests, and `interop/tests`",
         steps.ignored_tests()
     );
     Ok(steps.finish())
@@ -68,7 +71,7 @@ fn build(
     artifacts::build(&mut cargo, |artifact| {
         let send = selection.is_affected(&artifact).and_then(|is_affected| {
             if is_affected {
-                for program in launch.programs(&artifact)? {
+                for program in launch.programs(&artifact, |_| true)? {
                     // The receiver lives until this function ends.
                     let _ = programs.send(program);
                 }

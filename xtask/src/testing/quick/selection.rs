@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 
 use super::packages::Packages;
-use crate::artifacts::Artifact;
+use crate::testing::artifacts::Artifact;
 
 /// Files that affect how every package is built.
 const BUILD_SETTINGS: [&str; 3] = ["Cargo.toml", "Cargo.lock", ".cargo/config.toml"];
@@ -132,8 +132,8 @@ mod tests {
     use std::process::Command;
 
     use super::*;
-    use crate::artifacts;
     use crate::commands::output;
+    use crate::testing::artifacts;
 
     /// `top` uses `middle`, whose tests use `rules`. That includes a file of `source` through a link.
     const FILES: [(&str, &str); 15] = [
