@@ -61,7 +61,7 @@ const EXCEPTIONS: &[&str] = &[
     "interop/tls::server::https_api_serves_curl_",
     "tidings_interop/network::tests::",
     // The cases of CEL's specification, which Go downloads.
-    "conformance/",
+    "conformance/only_the_listed_conformance_cases_fail",
     // git.
     "repository/built_commit::",
     "xtask/simulation::",
@@ -105,7 +105,7 @@ mod tests {
         assert_eq!(Suite::of("interop", "hostile_new::test"), Suite::Rest);
         assert_eq!(Suite::of("interop", "packages::new"), Suite::Packages);
         assert_eq!(Suite::of("tidings-bench", "new::test"), Suite::Rest);
-        assert_eq!(Suite::of("conformance", "new"), Suite::Rest);
+        assert_eq!(Suite::of("conformance", "new"), Suite::Basic);
     }
 
     #[test]
