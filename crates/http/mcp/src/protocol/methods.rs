@@ -1,5 +1,6 @@
 //! The methods of the server.
 
+use futures_util::future::BoxFuture;
 use http::{HeaderMap, StatusCode};
 use serde_json::{Map, Value, json};
 
@@ -20,11 +21,17 @@ Causes are ranked guesses. Give the user their confidence, the link to the page,
 const CACHE_MS: u64 = 60 * 60 * 1000;
 
 /// Responds to a message. Only HTTP has `headers`.
-pub async fn respond(
-    context: Context<'_>,
-    message: &Message,
-    headers: Option<&HeaderMap>,
-) -> Reply {
+///
+/// The future is boxed, so that the tools are compiled here, and not again in the crate of each transport.
+pub fn respond<'a>(
+    context: Context<'a>,
+    message: &'a Message,
+    headers: Option<&'a HeaderMap>,
+) -> BoxFuture<'a, Reply> {
+    Box::pin(reply(context, message, headers))
+}
+
+async fn reply(context: Context<'_>, message: &Message, headers: Option<&HeaderMap>) -> Reply {
     if message.id().is_none() {
         return Reply {
             status: StatusCode::ACCEPTED,
