@@ -23,6 +23,9 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// Set for the process that runs `start_session`.
 const STARTS_SESSION: &str = "TIDINGS_TEST_STARTS_SESSION";
 
+/// Precedes each word of the program's command. The test harness would run every test that such a word names.
+const WORD_MARK: &str = "=";
+
 /// Checks nothing: `Terminal::start` runs it in a new process, which it replaces by the program that follows `--`.
 ///
 /// A new session makes the standard input the controlling terminal, so that the program receives SIGWINCH for it and is
@@ -35,7 +38,7 @@ fn start_session() {
     let terminal = io::stdin().as_fd().try_clone_to_owned().unwrap();
     setsid().unwrap();
     ioctl_tiocsctty(&terminal).unwrap();
-    let mut words = env::args_os().skip_while(|word| word != "--").skip(1);
+    let mut words = env::args().filter_map(|it| Some(it.strip_prefix(WORD_MARK)?.to_owned()));
     let error = Command::new(words.next().unwrap())
         .args(words)
         .env_remove(STARTS_SESSION)
@@ -64,11 +67,13 @@ impl Terminal {
         tcsetwinsize(&keyboard, size(rows, columns)).unwrap();
         // The name of a test does not begin with the name of its crate.
         let (_, module) = module_path!().split_once("::").unwrap();
+        let words = [command.get_program()]
+            .into_iter()
+            .chain(command.get_args());
         let mut session = Command::new(env::current_exe().unwrap());
         session
             .args(["--exact", &format!("{module}::start_session"), "--"])
-            .arg(command.get_program())
-            .args(command.get_args())
+            .args(words.map(|word| format!("{WORD_MARK}{}", word.display())))
             .env(STARTS_SESSION, "1")
             .env("TERM", "xterm-256color");
         for (name, value) in command.get_envs() {
