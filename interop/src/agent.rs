@@ -3,6 +3,7 @@
 use std::fs::{File, Permissions};
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
@@ -41,6 +42,8 @@ pub struct AgentOptions {
     pub has_peers: bool,
     /// The host that it runs on, and its address there. By default loopback on the host of the test.
     pub host: Option<(Arc<Namespace>, String)>,
+    /// The limit of its data segment. It is aborted if it allocates more.
+    pub data_bytes_max: Option<u64>,
 }
 
 /// A running agent. Dropping it kills the process and deletes its temporary files.
@@ -54,6 +57,7 @@ pub struct Agent {
     variables: Vec<(String, String)>,
     has_peers: bool,
     host: Option<(Arc<Namespace>, String)>,
+    data_bytes_max: Option<u64>,
     folder: TempDir,
 }
 
@@ -129,6 +133,7 @@ impl Agent {
             variables: &options.variables,
             has_peers: options.has_peers,
             host: options.host.as_ref(),
+            data_bytes_max: options.data_bytes_max,
         };
         let mut agent = Self {
             child: process.spawn(options.http, None)?,
@@ -140,6 +145,7 @@ impl Agent {
             variables: options.variables,
             has_peers: options.has_peers,
             host: options.host,
+            data_bytes_max: options.data_bytes_max,
             folder,
         };
         agent.await_listening()?;
@@ -342,6 +348,7 @@ impl Agent {
             variables: &self.variables,
             has_peers: self.has_peers,
             host: self.host.as_ref(),
+            data_bytes_max: self.data_bytes_max,
         };
         self.child = process.spawn(address, self.peer.filter(|_| address.is_some()))?;
         Ok(())
@@ -429,13 +436,10 @@ impl Agent {
 impl Drop for Agent {
     fn drop(&mut self) {
         // A test that returns an error does not panic, and its error rarely says why the agent has failed.
-        let code = self
-            .child
-            .try_wait()
-            .ok()
-            .flatten()
-            .and_then(|it| it.code());
-        let has_failed = code.is_some_and(|code| code != 0);
+        let status = self.child.try_wait().ok().flatten();
+        // Tests send SIGKILL themselves. An agent that gets no memory ends with SIGABRT.
+        let was_killed = |status: ExitStatus| status.signal() == Some(Signal::KILL.as_raw());
+        let has_failed = status.is_some_and(|it| !it.success() && !was_killed(it));
         // These fail if the agent has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
@@ -453,6 +457,7 @@ struct ProcessOptions<'a> {
     variables: &'a [(String, String)],
     has_peers: bool,
     host: Option<&'a (Arc<Namespace>, String)>,
+    data_bytes_max: Option<u64>,
 }
 
 impl ProcessOptions<'_> {
@@ -467,6 +472,12 @@ impl ProcessOptions<'_> {
         };
         let log = File::create(self.folder.join("log"))?;
         let mut command = Command::new(tidings()?);
+        if let Some(bytes) = self.data_bytes_max {
+            // The shell passes its process and its limit on to the agent.
+            let script = format!(r#"ulimit -d {} && exec "$0" "$@""#, bytes / 1024);
+            command = Command::new("sh");
+            command.args(["-c", &script]).arg(tidings()?);
+        }
         command
             .args(["agent", "--http", &text(http), "--config"])
             .arg(self.folder.join("config"))

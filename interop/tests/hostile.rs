@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit, setrlimit};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustix::thread::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
 use serde_json::{Value, json};
 use tidings_interop::{Agent, AgentOptions, LargeBodies, Pipeline, Response, Stream, connect};
@@ -568,17 +568,11 @@ fn g9_publisher_that_reads_no_responses_is_disconnected() -> Result<()> {
 
 /// An agent with the default limits, which is aborted if it allocates more than 700 MB.
 fn start_with_little_memory(config: String) -> Result<Agent> {
-    let agent = Agent::start_with(AgentOptions {
+    Agent::start_with(AgentOptions {
         config,
+        data_bytes_max: Some(700_000_000),
         ..AgentOptions::default()
-    })?;
-    let (pid, cap) = (Pid::from_raw(agent.pid() as i32), Some(700_000_000));
-    let limit = Rlimit {
-        current: cap,
-        maximum: cap,
-    };
-    prlimit(Some(pid.context("no process")?), Resource::Data, limit)?;
-    Ok(agent)
+    })
 }
 
 #[test]
@@ -678,13 +672,18 @@ fn g9_health_checks_are_answered_while_a_large_body_is_decoded() -> Result<()> {
 /// By default, glibc reserves 64 MiB for each thread.
 #[test]
 #[cfg(target_env = "gnu")]
-fn threads_reserve_little_of_a_limited_address_space() -> Result<()> {
-    /// The shell passes its process and its limit on to the agent.
-    const SCRIPT: &str =
-        r#"ulimit -v 1200000 && exec "$0" agent --http 127.0.0.1:0 --data-dir "$1""#;
+fn threads_reserve_little_of_a_limited_address_space_or_data_segment() -> Result<()> {
+    ["-v", "-d"].into_iter().try_for_each(assert_one_arena)
+}
+
+#[cfg(target_env = "gnu")]
+fn assert_one_arena(limit: &str) -> Result<()> {
+    // The shell passes its process and its limit on to the agent.
+    let script =
+        format!(r#"ulimit {limit} 1200000 && exec "$0" agent --http 127.0.0.1:0 --data-dir "$1""#);
     let directory = tempfile::tempdir()?;
     let mut agent = std::process::Command::new("sh")
-        .args(["-c", SCRIPT])
+        .args(["-c", &script])
         .args([&tidings_interop::tidings()?, &directory.path().join("data")])
         .env("TIDINGS_SERF_BIND", "off")
         .stdout(std::process::Stdio::null())
@@ -705,6 +704,9 @@ fn threads_reserve_little_of_a_limited_address_space() -> Result<()> {
         let end = rest.split(' ').next().context("no end")?;
         reserved += u64::from_str_radix(end, 16)? - u64::from_str_radix(start, 16)?;
     }
-    assert!(reserved < 64 << 20, "{reserved} bytes are reserved");
+    assert!(
+        reserved < 64 << 20,
+        "{limit}: {reserved} bytes are reserved"
+    );
     Ok(())
 }

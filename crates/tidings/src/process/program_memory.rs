@@ -4,7 +4,8 @@
 //!   another program needs the space. An idle agent uses a tenth of them.
 //! - glibc's allocator keeps freed memory for the thread that allocated it. When work moves to another thread, as
 //!   after the start, the memory of its caches would be needed once more for each thread.
-//! - It also reserves 64 MiB of address space for each thread, which counts if the address space is limited.
+//! - It also reserves 64 MiB of address space for each thread, which counts if the address space is limited. What a
+//!   thread has used once counts for ever if the data segment is limited.
 
 use std::time::Duration;
 use std::{fs, io, ptr, thread};
@@ -19,7 +20,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// faults.
 const GROWTH_BYTES: u64 = 8 << 20;
 
-/// Keeps the allocator's arenas from using up a limited address space, as after `ulimit -v`. Call it before threads start.
+/// Keeps the allocator's arenas from using up the limit of `ulimit -v` or `ulimit -d`. Call it before threads start.
 ///
 /// Each thread gets an arena, up to eight for each core. A busy agent has more threads, and on two cores their arenas
 /// reserve up to 1 GiB that holds nothing.
@@ -32,14 +33,15 @@ pub fn limit_arenas() {
 
         /// From glibc's `malloc.h`.
         const M_ARENA_MAX: c_int = -8;
-        /// The arenas then reserve at most a sixteenth of the address space.
+        /// The arenas then reserve at most a sixteenth of the limit.
         const ADDRESS_BYTES_PER_ARENA: u64 = 1 << 30;
         // SAFETY: this is glibc's declaration. The function checks its arguments.
         #[allow(unsafe_code)]
         unsafe extern "C" {
             safe fn mallopt(parameter: c_int, value: c_int) -> c_int;
         }
-        if let Some(limit) = getrlimit(Resource::As).current {
+        let limits = [Resource::As, Resource::Data].map(|it| getrlimit(it).current);
+        if let Some(limit) = limits.into_iter().flatten().min() {
             let arenas = (limit / ADDRESS_BYTES_PER_ARENA).max(1);
             mallopt(M_ARENA_MAX, arenas.try_into().unwrap_or(c_int::MAX));
         }
