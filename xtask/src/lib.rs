@@ -42,7 +42,7 @@ usage: cargo xtask COMMAND
   test                      run the tests that need only Rust and a C compiler
   test --all                also those with real programs, the browser, the simulation, crashes and the day
   test --rest               only what --all adds
-  test --slow [PART...]     run what a release needs besides: benchmarks, installing, packages, vrl
+  test --slow [PART...]     run what a release needs besides: benchmarks, installing, log-stores, packages, vrl
   test --quick [--since REV]
                             run the fast tests that the uncommitted changes, or the last commit, can affect
   interop [FILTER]          run an agent against real clients and servers

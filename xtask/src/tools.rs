@@ -227,12 +227,20 @@ impl Tools {
         tools
     }
 
-    /// Like [`Self::install`], and also the programs that build and install packages and images.
-    pub fn install_with_packagers(workspace: &Workspace) -> Self {
-        let mut tools = Self::install(workspace);
-        tools.add_packaged(&PACKAGERS);
-        tools.add("nfpm", GO_REMEDY, go_program(workspace, NFPM, "nfpm/nfpm"));
-        tools
+    /// Install the programs that build and install packages and images.
+    pub fn add_packagers(&mut self, workspace: &Workspace) {
+        self.add_packaged(&PACKAGERS);
+        self.add("nfpm", GO_REMEDY, go_program(workspace, NFPM, "nfpm/nfpm"));
+    }
+
+    /// Compile Loki and VictoriaLogs, which takes minutes.
+    pub fn add_log_stores(&mut self, workspace: &Workspace) {
+        let victoria = go_program(workspace, VICTORIA_LOGS, "victoria-logs/victoria-logs");
+        self.add("victoria-logs", GO_REMEDY, victoria);
+        let go = find_go(workspace, || python_with_clients(workspace));
+        // `tool` is the program that its `go.mod` names.
+        let loki = go.and_then(|go| build_go_program(workspace, &go, "loki", "tool"));
+        self.add("loki", GO_REMEDY, loki);
     }
 
     fn add_packaged(&mut self, programs: &[Packaged]) {
@@ -248,12 +256,6 @@ impl Tools {
         self.add("go-client", GO_REMEDY, client);
         let serf = install_go_program(workspace, go, NEWER_SERF, "serf-new/serf");
         self.add("serf-new", GO_REMEDY, serf);
-        let name = "victoria-logs/victoria-logs";
-        let logs = install_go_program(workspace, go, VICTORIA_LOGS, name);
-        self.add("victoria-logs", GO_REMEDY, logs);
-        // `tool` is the program that its `go.mod` names.
-        let loki = build_go_program(workspace, go, "loki", "tool");
-        self.add("loki", GO_REMEDY, loki);
         self.add("cel-spec", GO_REMEDY, download_go_module(go, CEL_SPEC));
     }
 

@@ -28,8 +28,9 @@ pub const CRASH_ROUNDS: u32 = 20;
 pub const CLUSTER_ROUNDS: u32 = 10;
 /// Seeds within `cargo xtask test --all`, the same on every machine. The simulation's own tests run the seeds below 20.
 const SIMULATION_SEEDS: &str = "--seed 20 --seeds 130 --seconds 30";
-/// The incidents within `cargo xtask test`. They are among those for development, not those that the manual reports.
-const CAUSES_SEEDS: &str = "--seeds 0..2 --brief --misses";
+/// The incidents within `cargo xtask test`, and those that `--all` adds. They are among the seeds for development, not
+/// those that the manual reports.
+const CAUSES_SEEDS: [&str; 2] = ["0", "1"];
 /// How long a command may take, except the tests of the workspace.
 const STEP_LIMIT: Duration = Duration::from_secs(30 * 60);
 /// For tests that start real programs. On two slow cores, the longest module needs about eight minutes.
@@ -79,8 +80,7 @@ pub fn basic(workspace: &Workspace, steps: &mut Steps) {
     };
     thread::scope(|scope| {
         let side = SideSteps::start(scope, Priority::Normal, |steps| {
-            let mut causes = Command::new(workspace.target("debug/tidings-score"));
-            steps.run("score of causes", causes.args(CAUSES_SEEDS.split(' ')));
+            score_causes(workspace, steps, CAUSES_SEEDS[0]);
             // `--doc` would also compile the libraries that have `doctest = false`. Only the names of doctests have a line.
             let name = "examples in the documentation";
             steps.test(name, cargo("test").args(["--", "(line"]));
@@ -88,6 +88,12 @@ pub fn basic(workspace: &Workspace, steps: &mut Steps) {
         steps.test_programs("tests", programs, BASIC_LIMITS);
         side.finish(steps);
     });
+}
+
+fn score_causes(workspace: &Workspace, steps: &mut Steps, seed: &str) {
+    let mut score = Command::new(workspace.target("debug/tidings-score"));
+    score.args(["--seeds", seed, "--brief", "--misses"]);
+    steps.run(&format!("score of causes, seed {seed}"), &mut score);
 }
 
 /// What `--all` adds: real programs, the browser, the simulation, crashes and the day.
@@ -110,7 +116,7 @@ pub fn rest(workspace: &Workspace, steps: &mut Steps) {
 fn build_and_install(
     workspace: &Workspace,
     steps: &mut Steps,
-    install: fn(&Workspace) -> Tools,
+    install: impl FnOnce(&Workspace) -> Tools + Send,
 ) -> Option<Tools> {
     thread::scope(|scope| {
         let installing = SideSteps::start(scope, Priority::Normal, |steps| {
@@ -131,6 +137,7 @@ fn built_rest(workspace: &Workspace, tools: &Tools, steps: &mut Steps) {
     thread::scope(|scope| {
         // They lock the target directory, so no step with a higher priority may build there meanwhile.
         let further_builds = SideSteps::start(scope, Priority::Lowest, |steps| {
+            score_causes(workspace, steps, CAUSES_SEEDS[1]);
             let name = "program for the first Rust client";
             steps.test(name, &mut first_client_tests(workspace, tools));
             instructions::check(workspace, steps);
@@ -214,7 +221,15 @@ fn tests(workspace: &Workspace, tools: &Tools) -> Command {
 /// The tests of `interop/`: a running agent against the real clients and servers.
 pub fn interop(workspace: &Workspace, filter: Option<&str>) -> ExitCode {
     let mut steps = Steps::default();
-    let tools = install_tools(&mut steps, || Tools::install_with_packagers(workspace));
+    let tools = install_tools(&mut steps, || {
+        let mut tools = Tools::install(workspace);
+        // Only a filter can select slow tests.
+        if filter.is_some() {
+            tools.add_log_stores(workspace);
+            tools.add_packagers(workspace);
+        }
+        tools
+    });
     let programs = steps.attempt("build", || {
         commands::run(&mut programs_build(workspace))?;
         let mut cargo = tests(workspace, &tools);

@@ -14,7 +14,7 @@ use crate::tools::Tools;
 use crate::workspace::Workspace;
 
 /// The parts, by the names that select them.
-const PARTS: [&str; 4] = ["benchmarks", "installing", "packages", "vrl"];
+const PARTS: [&str; 5] = ["benchmarks", "installing", "log-stores", "packages", "vrl"];
 
 /// Each benchmark, as short as it can be. These runs show that the benchmarks work, and judge no figure.
 const BENCHMARKS: [(&str, &str); 13] = [
@@ -45,8 +45,7 @@ pub fn run(workspace: &Workspace, names: &[String]) -> Result<ExitCode> {
             .contains(&"vrl")
             .then(|| SideSteps::start(scope, Priority::Lowest, |steps| vrl(workspace, steps)));
         if parts != ["vrl"]
-            && let Some(tools) =
-                build_and_install(workspace, &mut steps, Tools::install_with_packagers)
+            && let Some(tools) = build_and_install(workspace, &mut steps, |it| install(it, &parts))
         {
             built_parts(workspace, &tools, &parts, &mut steps);
         }
@@ -68,6 +67,17 @@ fn select(names: &[String]) -> Result<Vec<&'static str>> {
     Ok(PARTS.into_iter().filter(is_selected).collect())
 }
 
+fn install(workspace: &Workspace, parts: &[&str]) -> Tools {
+    let mut tools = Tools::install(workspace);
+    if parts.contains(&"log-stores") {
+        tools.add_log_stores(workspace);
+    }
+    if parts.contains(&"packages") {
+        tools.add_packagers(workspace);
+    }
+    tools
+}
+
 /// The parts that need the build of the workspace. The installations compile with the lowest priority beside the others.
 fn built_parts(workspace: &Workspace, tools: &Tools, parts: &[&str], steps: &mut Steps) {
     // Listed first, because the installations lock the target directory.
@@ -77,6 +87,7 @@ fn built_parts(workspace: &Workspace, tools: &Tools, parts: &[&str], steps: &mut
         parts.contains(&part).then(|| steps.attempt(&name, list))?
     };
     let installing = list("installing", Suite::Installing);
+    let log_stores = list("log-stores", Suite::LogStores);
     let packages = list("packages", Suite::Packages);
     thread::scope(|scope| {
         let installing = SideSteps::start(scope, Priority::Normal, |steps| {
@@ -88,6 +99,9 @@ fn built_parts(workspace: &Workspace, tools: &Tools, parts: &[&str], steps: &mut
                 steps.test_programs("installations from git", programs, limits);
             }
         });
+        if let Some(programs) = log_stores {
+            steps.test_programs("Loki and VictoriaLogs", programs, LIMITS);
+        }
         if let Some(programs) = packages {
             steps.test_programs("packages", programs, LIMITS);
         }
@@ -123,6 +137,6 @@ mod tests {
         assert_eq!(select(&[]).unwrap(), PARTS);
         assert_eq!(select(&["vrl".into()]).unwrap(), ["vrl"]);
         let error = select(&["package".into()]).unwrap_err().to_string();
-        assert!(error.ends_with("are benchmarks, installing, packages, vrl"));
+        assert!(error.ends_with("are benchmarks, installing, log-stores, packages, vrl"));
     }
 }

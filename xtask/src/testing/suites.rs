@@ -9,6 +9,8 @@ pub enum Suite {
     Rest,
     /// `cargo xtask test --slow installing`.
     Installing,
+    /// `cargo xtask test --slow log-stores`.
+    LogStores,
     /// `cargo xtask test --slow packages`.
     Packages,
 }
@@ -70,13 +72,20 @@ const EXCEPTIONS: &[&str] = &[
     "repository/linting_compiler::",
 ];
 
+/// The tests with Loki or VictoriaLogs, which we have to compile from their sources. By the beginning of `PROGRAM/PATH`.
+const WITH_LOG_STORES: &[&str] = &[
+    "interop/logs::deployment::last_words_of_a_batch_job_",
+    "interop/logs::deployment::sidecar_task_",
+    "interop/logs::otlp::otlp_receiver_gets_",
+    "interop/logs::shipping::",
+];
+
 impl Suite {
     /// The suite of the test with this path in the test program of this name.
     pub fn of(program: &str, test: &str) -> Suite {
         let name = format!("{program}/{test}");
-        if PACKAGES_OF_REST.contains(&program)
-            || EXCEPTIONS.iter().any(|start| name.starts_with(start))
-        {
+        let is_among = |starts: &[&str]| starts.iter().any(|start| name.starts_with(start));
+        if PACKAGES_OF_REST.contains(&program) || is_among(EXCEPTIONS) {
             return Suite::Rest;
         }
         let is_in = |module: &str| name.starts_with(&format!("interop/{module}::"));
@@ -84,6 +93,8 @@ impl Suite {
             Suite::Basic
         } else if is_in("installing") {
             Suite::Installing
+        } else if is_among(WITH_LOG_STORES) {
+            Suite::LogStores
         } else if is_in("packages") {
             Suite::Packages
         } else {
