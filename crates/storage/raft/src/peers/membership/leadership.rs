@@ -9,7 +9,10 @@ use openraft::{
     async_runtime::WatchReceiver,
     errors::{ChangeMembershipError, ClientWriteError, RaftError},
 };
-use tokio::{sync::Mutex, time};
+use tokio::{
+    sync::{Mutex, MutexGuard},
+    time,
+};
 
 use crate::{
     engine::type_config::{Peer, TypeConfig},
@@ -63,6 +66,9 @@ struct LeaderView {
     last_index: u64,
 }
 
+/// The right to plan and make one change of the membership.
+pub(crate) type Turn<'a> = MutexGuard<'a, ()>;
+
 impl Leadership {
     /// Carries out a change if this server is the leader.
     pub async fn change(&self, change: &ChangeRequest) -> ChangeResponse {
@@ -72,8 +78,8 @@ impl Leadership {
             return self.not_leader();
         };
         let done = match change {
-            ChangeRequest::Remove { server } => self.remove(&view, server).await,
-            ChangeRequest::Promote { server } => self.promote(&view, server).await,
+            ChangeRequest::Remove { server } => self.remove(server).await,
+            ChangeRequest::Promote { server } => self.promote(server).await,
             ChangeRequest::Transfer { to } => self.transfer(&view, to.as_deref()).await,
         };
         done.unwrap_or_else(|changed| changed)
@@ -122,14 +128,14 @@ impl Leadership {
         if !self.has_joint_membership() {
             return Ok(false);
         }
-        let _turn = self.membership_change.lock().await;
+        let turn = self.turn().await;
         // The change that was in progress may be complete now.
         if !self.has_joint_membership() {
             return Ok(false);
         }
         // An empty change completes the pending one: it moves to the newer set of voters and adds none.
         let nothing = ChangeMembers::AddVoterIds(BTreeSet::new());
-        self.propose_membership(nothing).await.map(|()| true)
+        self.change_membership(&turn, nothing).await.map(|()| true)
     }
 
     /// Whether a change of voters is incomplete: the cluster has both the old and the new set of voters.
@@ -165,11 +171,9 @@ impl Leadership {
         self.view().is_some_and(|view| view.voters.contains(&id))
     }
 
-    async fn remove(
-        &self,
-        view: &LeaderView,
-        server: &str,
-    ) -> Result<ChangeResponse, ChangeResponse> {
+    async fn remove(&self, server: &str) -> Result<ChangeResponse, ChangeResponse> {
+        let turn = self.turn().await;
+        let view = self.view().ok_or_else(|| self.not_leader())?;
         let id = view.find(server)?;
         let name = view.name(id);
         view.check_majority(&view.voters, |voters, reachable| {
@@ -190,14 +194,14 @@ impl Leadership {
             })?;
             if id == self.local.server.id {
                 // The next leader can remove this server.
-                self.transfer(view, None).await?;
+                self.transfer(&view, None).await?;
                 return Err(self.not_leader());
             }
             ChangeMembers::RemoveVoters(BTreeSet::from([id]))
         } else {
             ChangeMembers::RemoveNodes(BTreeSet::from([id]))
         };
-        self.change_membership(change)
+        self.change_membership(&turn, change)
             .await
             .map_err(|changed| match changed {
                 // If the caller asked the new leader, it might answer that the server does not exist, as if
@@ -214,11 +218,9 @@ impl Leadership {
         Ok(ChangeResponse::Done)
     }
 
-    async fn promote(
-        &self,
-        view: &LeaderView,
-        server: &str,
-    ) -> Result<ChangeResponse, ChangeResponse> {
+    async fn promote(&self, server: &str) -> Result<ChangeResponse, ChangeResponse> {
+        let turn = self.turn().await;
+        let view = self.view().ok_or_else(|| self.not_leader())?;
         let id = view.find(server)?;
         let Some(peer) = view.peers.get(&id).filter(|_| !view.voters.contains(&id)) else {
             return Ok(ChangeResponse::Done);
@@ -228,9 +230,10 @@ impl Leadership {
                 standby: false,
                 ..peer.clone()
             };
-            self.change_membership(ChangeMembers::SetNodes(BTreeMap::from([(id, peer)])))
-                .await?;
+            let change = ChangeMembers::SetNodes(BTreeMap::from([(id, peer)]));
+            self.change_membership(&turn, change).await?;
         }
+        drop(turn);
         // From here on, it becomes a voter like any other server that has caught up.
         let is_voter = || {
             let view = self.view();
@@ -380,17 +383,16 @@ impl Leadership {
         updated_peers
     }
 
+    /// Waits until no other change of the membership is in progress. Plan a change only after that: an older plan could
+    /// remove a new voter as a learner, or bring back a removed server.
+    pub async fn turn(&self) -> Turn<'_> {
+        self.membership_change.lock().await
+    }
+
     /// Changes the membership. A change of voters takes two steps.
     pub async fn change_membership(
         &self,
-        change: ChangeMembers<u64, Peer>,
-    ) -> Result<(), ChangeResponse> {
-        let _turn = self.membership_change.lock().await;
-        self.propose_membership(change).await
-    }
-
-    async fn propose_membership(
-        &self,
+        _turn: &Turn<'_>,
         change: ChangeMembers<u64, Peer>,
     ) -> Result<(), ChangeResponse> {
         let changed = time::timeout(CHANGE_WAIT_MAX, self.raft.change_membership(change, false));
