@@ -44,8 +44,9 @@ async fn server_with_wrong_clock_joins_after_correction() {
                 .any(|m| m.name == "d")
         };
         until("it is a member", joined).await;
-        cluster.replicas[leader].remove_server("d").await.unwrap();
+        // If it still ran, and had not yet recorded that it is a member, it would join again.
         in_time("shutdown", replica.shutdown()).await;
+        cluster.replicas[leader].remove_server("d").await.unwrap();
     }
 
     // The largest allowed difference.
