@@ -76,7 +76,9 @@ fn check_context(context: &Path, repository: &Path, program: &Path) -> Result<()
         let Ok(source) = source.strip_prefix(repository) else {
             continue;
         };
-        if source.starts_with(".git") || source.starts_with("target") {
+        // Only a build with the linters reads `clippy.toml`.
+        let unneeded = [".git", "target", "clippy.toml"];
+        if unneeded.iter().any(|it| source.starts_with(it)) {
             continue;
         }
         ensure!(
