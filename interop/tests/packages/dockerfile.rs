@@ -76,9 +76,7 @@ fn check_context(context: &Path, repository: &Path, program: &Path) -> Result<()
         let Ok(source) = source.strip_prefix(repository) else {
             continue;
         };
-        // Only a build with the linters reads `clippy.toml`.
-        let unneeded = [".git", "target", "clippy.toml"];
-        if unneeded.iter().any(|it| source.starts_with(it)) {
+        if source.starts_with(".git") || source.starts_with("target") {
             continue;
         }
         ensure!(
