@@ -215,13 +215,13 @@ impl Formation {
         if members.contains_key(&server.id) {
             return Ok(JoinResponse::Done);
         }
-        let turn = leadership.turn().await;
-        // An earlier request of this server may have had its turn meanwhile.
+        let guard = leadership.lock_membership().await;
+        // The leader may have admitted this server while this request waited for the lock.
         if self.local.peers().contains_key(&server.id) {
             return Ok(JoinResponse::Done);
         }
         let change = self.plan_admission(leadership, greeting).await?;
-        match leadership.change_membership(&turn, change).await {
+        match leadership.change_membership(&guard, change).await {
             Ok(()) => {
                 let (server, name) = (server.id, &server.name);
                 tracing::info!(server, name, "a server joined");

@@ -94,13 +94,13 @@ impl LeaderTasks {
     /// Makes servers voters once they have caught up, and lets replacements take the place of the servers
     /// that they replace.
     async fn promote(&self) {
-        let turn = self.leadership.turn().await;
+        let guard = self.leadership.lock_membership().await;
         let changes = self.leadership.promotions(LAG_ENTRIES_MAX);
         if changes.is_empty() {
             return;
         }
         let change = ChangeMembers::Batch(changes);
-        match self.leadership.change_membership(&turn, change).await {
+        match self.leadership.change_membership(&guard, change).await {
             Ok(()) => tracing::info!("servers have caught up and take their places"),
             // Retry at the next check.
             Err(response) => tracing::debug!(?response, "cannot promote servers yet"),
@@ -109,14 +109,14 @@ impl LeaderTasks {
 
     /// Records the new names and addresses of members in the log.
     async fn record_addresses(&self) {
-        let turn = self.leadership.turn().await;
+        let guard = self.leadership.lock_membership().await;
         let updated_peers = self.leadership.updated_peers();
         if updated_peers.is_empty() {
             return;
         }
         match self
             .leadership
-            .change_membership(&turn, ChangeMembers::SetNodes(updated_peers.clone()))
+            .change_membership(&guard, ChangeMembers::SetNodes(updated_peers.clone()))
             .await
         {
             Ok(()) => tracing::info!(servers = ?updated_peers, "recorded new server addresses"),

@@ -66,8 +66,8 @@ struct LeaderView {
     last_index: u64,
 }
 
-/// The right to plan and make one change of the membership.
-pub(crate) type Turn<'a> = MutexGuard<'a, ()>;
+/// The leader holds this guard while it plans and makes one change of the membership.
+pub(crate) type MembershipGuard<'a> = MutexGuard<'a, ()>;
 
 impl Leadership {
     /// Carries out a change if this server is the leader.
@@ -78,7 +78,7 @@ impl Leadership {
             return self.not_leader();
         };
         let done = match change {
-            ChangeRequest::Remove { server } => self.remove(server).await,
+            ChangeRequest::Remove { server } => self.remove(&view, server).await,
             ChangeRequest::Promote { server } => self.promote(server).await,
             ChangeRequest::Transfer { to } => self.transfer(&view, to.as_deref()).await,
         };
@@ -128,14 +128,14 @@ impl Leadership {
         if !self.has_joint_membership() {
             return Ok(false);
         }
-        let turn = self.turn().await;
+        let guard = self.lock_membership().await;
         // The change that was in progress may be complete now.
         if !self.has_joint_membership() {
             return Ok(false);
         }
         // An empty change completes the pending one: it moves to the newer set of voters and adds none.
         let nothing = ChangeMembers::AddVoterIds(BTreeSet::new());
-        self.change_membership(&turn, nothing).await.map(|()| true)
+        self.change_membership(&guard, nothing).await.map(|()| true)
     }
 
     /// Whether a change of voters is incomplete: the cluster has both the old and the new set of voters.
@@ -171,17 +171,23 @@ impl Leadership {
         self.view().is_some_and(|view| view.voters.contains(&id))
     }
 
-    async fn remove(&self, server: &str) -> Result<ChangeResponse, ChangeResponse> {
-        let turn = self.turn().await;
-        let view = self.view().ok_or_else(|| self.not_leader())?;
-        let id = view.find(server)?;
-        let name = view.name(id);
+    async fn remove(
+        &self,
+        view: &LeaderView,
+        server: &str,
+    ) -> Result<ChangeResponse, ChangeResponse> {
+        view.find(server)?;
+        // Refuse before locking: without a majority, another change holds the lock until it times out.
         view.check_majority(&view.voters, |voters, reachable| {
             format!(
                 "of the voters {voters}, only {reachable} can be reached, which is no majority: bring back \
                  another one first; {RECOVERY_HINT}"
             )
         })?;
+        let guard = self.lock_membership().await;
+        let view = self.view().ok_or_else(|| self.not_leader())?;
+        let id = view.find(server)?;
+        let name = view.name(id);
         let change = if view.voters.contains(&id) {
             let mut rest = view.voters.clone();
             rest.remove(&id);
@@ -201,7 +207,7 @@ impl Leadership {
         } else {
             ChangeMembers::RemoveNodes(BTreeSet::from([id]))
         };
-        self.change_membership(&turn, change)
+        self.change_membership(&guard, change)
             .await
             .map_err(|changed| match changed {
                 // If the caller asked the new leader, it might answer that the server does not exist, as if
@@ -219,7 +225,7 @@ impl Leadership {
     }
 
     async fn promote(&self, server: &str) -> Result<ChangeResponse, ChangeResponse> {
-        let turn = self.turn().await;
+        let guard = self.lock_membership().await;
         let view = self.view().ok_or_else(|| self.not_leader())?;
         let id = view.find(server)?;
         let Some(peer) = view.peers.get(&id).filter(|_| !view.voters.contains(&id)) else {
@@ -231,9 +237,9 @@ impl Leadership {
                 ..peer.clone()
             };
             let change = ChangeMembers::SetNodes(BTreeMap::from([(id, peer)]));
-            self.change_membership(&turn, change).await?;
+            self.change_membership(&guard, change).await?;
         }
-        drop(turn);
+        drop(guard);
         // From here on, it becomes a voter like any other server that has caught up.
         let is_voter = || {
             let view = self.view();
@@ -383,16 +389,16 @@ impl Leadership {
         updated_peers
     }
 
-    /// Waits until no other change of the membership is in progress. Plan a change only after that: an older plan could
-    /// remove a new voter as a learner, or bring back a removed server.
-    pub async fn turn(&self) -> Turn<'_> {
+    /// Waits until no other change of the membership is in progress. Callers read the members only after locking.
+    /// Otherwise they could treat a new voter as a learner, or add a removed server again.
+    pub async fn lock_membership(&self) -> MembershipGuard<'_> {
         self.membership_change.lock().await
     }
 
     /// Changes the membership. A change of voters takes two steps.
     pub async fn change_membership(
         &self,
-        _turn: &Turn<'_>,
+        _guard: &MembershipGuard<'_>,
         change: ChangeMembers<u64, Peer>,
     ) -> Result<(), ChangeResponse> {
         let changed = time::timeout(CHANGE_WAIT_MAX, self.raft.change_membership(change, false));
