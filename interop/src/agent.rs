@@ -42,7 +42,7 @@ pub struct AgentOptions {
     pub has_peers: bool,
     /// The host that it runs on, and its address there. By default loopback on the host of the test.
     pub host: Option<(Arc<Namespace>, String)>,
-    /// The limit of its data segment. It is aborted if it allocates more.
+    /// Its `RLIMIT_DATA`. The agent aborts when an allocation exceeds this limit.
     pub data_bytes_max: Option<u64>,
 }
 
@@ -437,7 +437,7 @@ impl Drop for Agent {
     fn drop(&mut self) {
         // A test that returns an error does not panic, and its error rarely says why the agent has failed.
         let status = self.child.try_wait().ok().flatten();
-        // Tests send SIGKILL themselves. An agent that gets no memory ends with SIGABRT.
+        // Tests send SIGKILL themselves. A failed allocation ends the agent with SIGABRT.
         let was_killed = |status: ExitStatus| status.signal() == Some(Signal::KILL.as_raw());
         let has_failed = status.is_some_and(|it| !it.success() && !was_killed(it));
         // These fail if the agent has already exited.

@@ -28,8 +28,7 @@ pub const CRASH_ROUNDS: u32 = 20;
 pub const CLUSTER_ROUNDS: u32 = 10;
 /// Seeds within `cargo xtask test --all`, the same on every machine. The simulation's own tests run the seeds below 20.
 const SIMULATION_SEEDS: &str = "--seed 20 --seeds 130 --seconds 30";
-/// The incidents within `cargo xtask test`, and those that `--all` adds. They are among the seeds for development, not
-/// those that the manual reports.
+/// `cargo xtask test` scores the first seed, and `--all` adds the second. The manual reports the scores of other seeds.
 const CAUSES_SEEDS: [&str; 2] = ["0", "1"];
 /// How long a command may take, except the tests of the workspace.
 const STEP_LIMIT: Duration = Duration::from_secs(30 * 60);

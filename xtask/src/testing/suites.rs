@@ -72,7 +72,7 @@ const EXCEPTIONS: &[&str] = &[
     "repository/linting_compiler::",
 ];
 
-/// The tests with Loki or VictoriaLogs, which we have to compile from their sources. By the beginning of `PROGRAM/PATH`.
+/// Prefixes of `PROGRAM/PATH` for the tests that need Loki or VictoriaLogs. We have to compile both from source.
 const WITH_LOG_STORES: &[&str] = &[
     "interop/logs::deployment::last_words_of_a_batch_job_",
     "interop/logs::deployment::sidecar_task_",

@@ -4,8 +4,8 @@
 //!   another program needs the space. An idle agent uses a tenth of them.
 //! - glibc's allocator keeps freed memory for the thread that allocated it. When work moves to another thread, as
 //!   after the start, the memory of its caches would be needed once more for each thread.
-//! - It also reserves 64 MiB of address space for each thread, which counts if the address space is limited. What a
-//!   thread has used once counts for ever if the data segment is limited.
+//! - glibc also reserves an arena of 64 MiB for each thread. Linux counts the whole arena against `RLIMIT_AS`. It counts
+//!   the arena's peak size against `RLIMIT_DATA`, even after the thread has freed that memory.
 
 use std::time::Duration;
 use std::{fs, io, ptr, thread};

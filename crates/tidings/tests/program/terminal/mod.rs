@@ -23,8 +23,9 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// Set for the process that runs `start_session`.
 const STARTS_SESSION: &str = "TIDINGS_TEST_STARTS_SESSION";
 
-/// Precedes each word of the program's command. The test harness would run every test that such a word names.
-const WORD_MARK: &str = "=";
+/// `Terminal::start` puts this before the program and each argument, so that the test harness takes none of them for the
+/// name of a test.
+const ARGUMENT_PREFIX: &str = "=";
 
 /// Checks nothing: `Terminal::start` runs it in a new process, which it replaces by the program that follows `--`.
 ///
@@ -38,7 +39,7 @@ fn start_session() {
     let terminal = io::stdin().as_fd().try_clone_to_owned().unwrap();
     setsid().unwrap();
     ioctl_tiocsctty(&terminal).unwrap();
-    let mut words = env::args().filter_map(|it| Some(it.strip_prefix(WORD_MARK)?.to_owned()));
+    let mut words = env::args().filter_map(|it| Some(it.strip_prefix(ARGUMENT_PREFIX)?.to_owned()));
     let error = Command::new(words.next().unwrap())
         .args(words)
         .env_remove(STARTS_SESSION)
@@ -73,7 +74,7 @@ impl Terminal {
         let mut session = Command::new(env::current_exe().unwrap());
         session
             .args(["--exact", &format!("{module}::start_session"), "--"])
-            .args(words.map(|word| format!("{WORD_MARK}{}", word.display())))
+            .args(words.map(|word| format!("{ARGUMENT_PREFIX}{}", word.display())))
             .env(STARTS_SESSION, "1")
             .env("TERM", "xterm-256color");
         for (name, value) in command.get_envs() {

@@ -44,7 +44,7 @@ async fn server_with_wrong_clock_joins_after_correction() {
                 .any(|m| m.name == "d")
         };
         until("it is a member", joined).await;
-        // If it still ran, and had not yet recorded that it is a member, it would join again.
+        // Stop the server first. Until it has stored its membership on disk, it rejoins after a removal.
         in_time("shutdown", replica.shutdown()).await;
         cluster.replicas[leader].remove_server("d").await.unwrap();
     }
