@@ -19,7 +19,7 @@ use crate::http::{Response, Stream, request};
 use crate::network::Namespace;
 
 /// How long an agent may take to start or stop.
-const LIFECYCLE_TIMEOUT: Duration = Duration::from_secs(60);
+const LIFECYCLE_TIMEOUT: Duration = Duration::from_secs(180);
 /// Delay between checks of a condition.
 const POLL: Duration = Duration::from_millis(5);
 

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 
 /// How long a program may take to start, print something or exit, far longer than a working one needs.
-pub const PROGRAM_TIMEOUT: Duration = Duration::from_secs(120);
+pub const PROGRAM_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Delay between checks of a condition.
 const POLL: Duration = Duration::from_millis(5);

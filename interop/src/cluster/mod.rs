@@ -28,7 +28,7 @@ pub use publisher_log::{Acknowledgement, PublisherLog};
 pub use verify::{Timeline, verify};
 
 /// How long a test waits for a cluster, far longer than a working one needs.
-pub const CLUSTER_TIMEOUT: Duration = Duration::from_secs(60);
+pub const CLUSTER_TIMEOUT: Duration = Duration::from_secs(180);
 /// How long to wait for the status of a server, which may be down.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Delay between checks of a condition.

@@ -24,7 +24,7 @@ use crate::workspace::Workspace;
 
 /// Tests that run at once in each process. Most of them wait for timers, sockets or the disk.
 const THREADS_PER_PROGRAM: usize = 8;
-/// The tests give up waiting after a minute.
+/// The tests give up waiting after three minutes at most.
 const LIMITS: Limits = Limits {
     per_processor: 2,
     time: Duration::from_secs(5 * 60),

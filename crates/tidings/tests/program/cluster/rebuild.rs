@@ -12,7 +12,13 @@ use crate::real_agent::{Agent, describe, event_lines, eventually, keeps_owner, o
 /// Small segments, and the smallest log that triggers a snapshot.
 const SMALL: &str = "[store]\nsegment_bytes = \"1MiB\"\nsnapshot_log_bytes = \"1MiB\"\n";
 /// Number of events, which fill several segments.
-const LINES: u64 = 20_000;
+const LINES: u64 = 900;
+
+/// The events are large, because a few large ones need far less processor time than many small ones.
+fn large_event_lines() -> String {
+    let padding = "x".repeat(5000);
+    event_lines(1..=LINES).replace(r#"{"n":"#, &format!(r#"{{"padding":"{padding}","n":"#))
+}
 
 fn flip_bit(file: &Path, at: u64) {
     let open = OpenOptions::new().read(true).write(true).open(file);
@@ -58,7 +64,7 @@ struct DamagedServer {
 impl DamagedServer {
     fn stop_one() -> DamagedServer {
         let mut cluster = Cluster::of_three_with(SMALL);
-        let lines = event_lines(1..=LINES);
+        let lines = large_event_lines();
         let printed = cluster.servers[0].run_with_input(&["publish", "--ndjson", "-"], &lines);
         assert!(printed.status.success(), "{}", describe(&printed));
         cluster.servers[0].ok(&["state", "put", "Config", "limits", r#"{"max":7}"#]);
@@ -148,10 +154,7 @@ impl DamagedServer {
         self.cluster.check_one_history();
         let newest = LINES + 3;
         let verified = self.cluster.server(self.name).ok(&["verify", "--cluster"]);
-        let alike = format!(
-            "ok: 3 servers have the same frames 1 to 20,{:03}",
-            newest - 20_000
-        );
+        let alike = format!("ok: 3 servers have the same frames 1 to {newest}");
         assert!(verified.contains(&alike), "{verified}");
         let stopped = self.cluster.take(self.name);
         stopped.stop();

@@ -13,8 +13,9 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-/// Timeout of a test step. A correct build needs much less.
-const TIMEOUT: Duration = Duration::from_secs(60);
+/// Timeout of a test step, which only a hang exceeds. Beside the other tests, a step takes up to twenty times as long as
+/// alone.
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 const BINARY: &str = env!("CARGO_BIN_EXE_tidings");
 

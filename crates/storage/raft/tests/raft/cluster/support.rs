@@ -26,7 +26,7 @@ use tokio::{
 use crate::cluster::proxy::Proxy;
 
 /// Time limit of every step. Generous, because the machine may be slow and busy.
-pub const WAIT_MAX: Duration = Duration::from_secs(60);
+pub const WAIT_MAX: Duration = Duration::from_secs(180);
 
 pub struct Server {
     pub dir: TempDir,
