@@ -151,8 +151,9 @@ async fn open_and_start(
         tracing::info!(node = config.node_id, "first start: a cluster of one");
     }
     let ready = async {
+        shared.log.wait_flushed().await;
         // With peers, the log is still empty at the first start.
-        if !shared.log.is_new() {
+        if shared.log.is_durable() {
             identity::record_node_id(&config.data_dir, config.node_id)?;
         }
         elect_if_only_voter(&raft, config.node_id, first_start, &fault).await?;

@@ -153,6 +153,12 @@ impl Log {
         cache.last.is_none() && cache.ballot.is_none()
     }
 
+    /// Whether an entry or a vote is on disk. The first entry is in memory before that, so a crash can still lose it.
+    pub fn is_durable(&self) -> bool {
+        let has_ballot = self.shared.cache.lock().ballot.is_some();
+        has_ballot || self.shared.progress.lock().flushed.is_some()
+    }
+
     /// The last entry.
     pub fn last(&self) -> Option<EntryId> {
         self.shared.cache.lock().last
@@ -256,7 +262,7 @@ impl Log {
     }
 
     /// Waits until all appended entries are on disk.
-    async fn wait_flushed(&self) {
+    pub async fn wait_flushed(&self) {
         loop {
             let flushed = self.shared.flushed.notified();
             tokio::pin!(flushed);
@@ -672,6 +678,19 @@ mod tests {
         assert_eq!(count(&[half, half, half]), 2);
         assert_eq!(count(&[2 * MESSAGE_BYTES_MAX, 1]), 1);
         assert_eq!(count(&[]), 0);
+    }
+
+    #[tokio::test]
+    async fn first_entry_is_durable_only_after_its_flush() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut log = open(dir.path());
+        // As between the start of an append and its end.
+        log.shared.cache.lock().push(entry(0));
+        assert!(!log.is_new() && !log.is_durable());
+        log.shared.cache.lock().truncate(None);
+        append(&mut log, 0..1).await;
+        log.wait_flushed().await;
+        assert!(log.is_durable());
     }
 
     #[tokio::test]

@@ -35,7 +35,8 @@ impl IdentityWriter {
 
     /// Writes what is known so far. Returns `true` once everything is written.
     async fn write_known(&self) -> Result<bool, OpenError> {
-        if self.local.machine.log.is_new() {
+        // After a crash, a directory with an owner and an empty log would count as damaged.
+        if !self.local.machine.log.is_durable() {
             return Ok(false);
         }
         let (data_dir, id) = (self.data_dir.clone(), self.local.server.id);
