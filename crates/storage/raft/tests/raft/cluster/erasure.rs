@@ -6,7 +6,7 @@ use tidings_raft::{LogCompression, Recovery};
 use tidings_timeline::{CommandGroup, ErasureHolder, Erasures};
 
 use crate::{
-    cluster::support::{Cluster, Server, in_time, publish_one, until},
+    cluster::support::{Cluster, Server, in_time, propose, publish_one, until},
     replica::{
         erasure::{SEARCHED, SECRET, check_done, erase, folders_with},
         server::publish,
@@ -37,7 +37,7 @@ async fn server_that_was_down_erases_the_segments_that_the_leader_still_had() {
     for n in 0..30 {
         // Only the key has the secret: the state remembers Ids.
         let key = format!("{SECRET}-{n}");
-        leader.propose(publish(&key, None)).await.unwrap();
+        propose(&leader, || publish(&key, None)).await;
     }
     cluster.check_identical_histories().await;
     in_time("shutdown", cluster.replicas[down].shutdown()).await;
@@ -46,9 +46,12 @@ async fn server_that_was_down_erases_the_segments_that_the_leader_still_had() {
     let obstacle = dirs[at].join("history/00000000000000000001.idx.erased.tmp");
     fs::create_dir(&obstacle).unwrap();
     let version = erase(&leader, SECRET, SEARCHED).await;
-    let mut group = CommandGroup::new();
-    ErasureHolder::Server(1).record_progress(version, &mut group);
-    leader.propose(group).await.unwrap();
+    propose(&leader, || {
+        let mut group = CommandGroup::new();
+        ErasureHolder::Server(1).record_progress(version, &mut group);
+        group
+    })
+    .await;
     let problem = || leader.status().erasing.problem.unwrap_or_default();
     until("the leader is held up", || {
         problem().contains("cannot create")
@@ -80,7 +83,7 @@ async fn recovered_server_completes_an_erasure_of_its_former_cluster() {
     let at = cluster.leader().await;
     let leader = &cluster.replicas[at];
     let (id, dir) = (leader.status().node_id, cluster.servers[at].data_dir());
-    leader.propose(publish(SECRET, None)).await.unwrap();
+    propose(leader, || publish(SECRET, None)).await;
     let obstacle = dir.join("history/00000000000000000001.idx.erased.tmp");
     fs::create_dir(&obstacle).unwrap();
     let version = erase(leader, SECRET, SEARCHED).await;

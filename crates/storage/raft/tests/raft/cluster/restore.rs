@@ -14,7 +14,7 @@ use tidings_raft::{Replica, RestoreScope, SaveHistory};
 use tidings_timeline::{CommandGroup, EntryChange, Stamper};
 use tokio::time;
 
-use crate::cluster::support::{Cluster, history, in_time, publish_one, until};
+use crate::cluster::support::{Cluster, history, in_time, propose, publish_one, until};
 
 /// Larger than the state in these tests.
 const STATE_BYTES_MAX: u64 = 256 << 20;
@@ -41,7 +41,7 @@ async fn put(replica: &Replica, keys: impl Iterator<Item = usize>, value: &str) 
                 .put_entry(change, &mut stamper, &Limits::default())
                 .unwrap();
         }
-        in_time("an answer", replica.propose(group)).await.unwrap();
+        propose(replica, || group.clone()).await;
     }
 }
 

@@ -30,15 +30,17 @@ async fn start_purging_cluster(segment_bytes: u64) -> Cluster {
     cluster
 }
 
-/// Publishes several events of about `bytes` bytes concurrently.
+/// Publishes several events of about `bytes` bytes concurrently. Repeats those that an election has rejected.
 async fn publish_many(replica: &Replica, name: &str, events: usize, bytes: usize) {
     let mut submitted = Vec::new();
     for n in 0..events {
         let group = publish_bytes(&format!("{name}{n}"), bytes);
         submitted.push(replica.submit(group).await.unwrap());
     }
-    for outcomes in submitted {
-        in_time("an answer", outcomes).await.unwrap();
+    for (n, outcomes) in submitted.into_iter().enumerate() {
+        if in_time("an answer", outcomes).await.is_err() {
+            publish_one_sized(replica, &format!("{name}{n}"), bytes).await;
+        }
     }
 }
 

@@ -268,15 +268,21 @@ pub async fn publish_one(replica: &Replica, key: &str) -> Index {
 
 /// Publishes one event of about `bytes` bytes.
 pub async fn publish_one_sized(replica: &Replica, key: &str, bytes: usize) -> Index {
+    let outcomes = propose(replica, || publish_bytes(key, bytes)).await;
+    match outcomes[..] {
+        [Outcome::Published { index } | Outcome::Duplicate { index }] => index,
+        _ => panic!("not published: {outcomes:?}"),
+    }
+}
+
+/// Proposes a group. Retries after an election, which a busy machine can cause at any time.
+pub async fn propose(replica: &Replica, group: impl Fn() -> CommandGroup) -> Vec<Outcome> {
     let begun = Instant::now();
     loop {
-        match in_time("an answer", replica.propose(publish_bytes(key, bytes))).await {
-            Ok(outcomes) => match outcomes[..] {
-                [Outcome::Published { index } | Outcome::Duplicate { index }] => return index,
-                _ => panic!("not published: {outcomes:?}"),
-            },
+        match in_time("an answer", replica.propose(group())).await {
+            Ok(outcomes) => return outcomes,
             Err(ProposeError::NotLeader { .. } | ProposeError::Unknown { .. }) => {
-                assert!(begun.elapsed() < WAIT_MAX, "no leader accepts {key}");
+                assert!(begun.elapsed() < WAIT_MAX, "no leader accepts the group");
                 time::sleep(Duration::from_millis(20)).await;
             }
             Err(error) => panic!("{error}"),
