@@ -202,6 +202,8 @@ impl Tracker<Nomad> for NomadTracker {
     ) -> bool {
         match change.stored_at {
             Some(at) if at.get() <= follower.cursor.notes.restore_index => true,
+            // Only for the entries that it knew, the lister has asked whether their objects are merely hidden.
+            Some(at) if kind.absence != Absence::Deleted && at > follower.listing_index => false,
             Some(_) if kind.has_rising_index => change.version <= list_index,
             Some(at) => at <= follower.listing_index,
             None => {
