@@ -9,6 +9,7 @@ use anyhow::{Result, anyhow, ensure};
 use data_encoding::BASE64;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use crate::http::request;
@@ -18,7 +19,7 @@ const DELIVERY_BYTES: usize = (25 << 20) - 100;
 const BODY_BYTES: usize = (8 << 20) - 200;
 const EVENT_BYTES: usize = (1 << 20) - 1_000;
 
-/// How long a request is repeated while the agent asks for that, or restarts.
+/// How long requests are repeated after the last accepted one, while the agent asks for that or restarts.
 const RETRY_TIME: Duration = Duration::from_secs(240);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
@@ -117,10 +118,11 @@ impl LargeBodies {
 
     /// Sends them at once, and checks each status. Returns their number.
     pub fn send(&self, address: SocketAddr, token: &str) -> Result<usize> {
+        let progress = &Mutex::new(Instant::now());
         thread::scope(|scope| {
             let mut threads = Vec::new();
             for body in &self.0 {
-                threads.push(scope.spawn(move || body.send(address, token)));
+                threads.push(scope.spawn(move || body.send(address, token, progress)));
             }
             for thread in threads {
                 thread
@@ -133,14 +135,14 @@ impl LargeBodies {
 }
 
 impl LargeBody {
-    fn send(&self, address: SocketAddr, token: &str) -> Result<()> {
+    /// `progress` is the time at which the agent last accepted one of the bodies.
+    fn send(&self, address: SocketAddr, token: &str, progress: &Mutex<Instant>) -> Result<()> {
         let secret = format!("Bearer {}", LargeBodies::SECRET);
         let credential = match self.target.starts_with("/v1/inbox/") {
             true => ("Authorization", &*secret),
             false => ("X-Nomad-Token", token),
         };
         let (shape, headers) = (self.shape, [self.headers, &[credential]].concat());
-        let deadline = Instant::now() + RETRY_TIME;
         loop {
             // An agent that refuses a body closes the connection, which can destroy its response.
             let failure = match request(address, self.method, self.target, &headers, &self.body) {
@@ -152,10 +154,12 @@ impl LargeBody {
                         self.statuses.contains(&status),
                         "{shape}: {status} {text:.300}"
                     );
+                    *progress.lock() = Instant::now();
                     return Ok(());
                 }
             };
-            ensure!(Instant::now() < deadline, "{shape} still fails: {failure}");
+            let waited = progress.lock().elapsed();
+            ensure!(waited < RETRY_TIME, "{shape} still fails: {failure}");
             thread::sleep(RETRY_DELAY);
         }
     }

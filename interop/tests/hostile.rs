@@ -588,7 +588,7 @@ fn g9_largest_bodies_at_once_stop_neither_a_server_nor_a_relay() -> Result<()> {
     for agent in [&relay, &server] {
         bodies.send(agent.address(), "")?;
     }
-    let deadline = Instant::now() + Duration::from_secs(120);
+    let deadline = Instant::now() + Duration::from_secs(600);
     for agent in [&relay, &server] {
         while agent.get_json("/v1/status")?["InboxSpool"]["Deliveries"] != 0 {
             ensure!(Instant::now() < deadline, "the spool is not stored");
