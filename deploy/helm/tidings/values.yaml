@@ -36,7 +36,8 @@ kubernetes:
   # Names as `kubectl api-resources -o name` prints them, such as certificates.cert-manager.io, and these words:
   #   basic     Events, workloads, Pods, Nodes and Namespaces
   #   related   ConfigMaps, Services, policies, roles, and further kinds that can break a workload
-  #   defaults  both; only `basic` for a release that followed the cluster with an earlier chart
+  #   custom    the resources of well-known operators, such as Argo Rollouts and cert-manager
+  #   defaults  all three; a release that followed the cluster with an earlier chart keeps the sets that it had
   kinds: [defaults]
   # Whether to follow Secrets too, so that a rotated credential can be named as a cause. tidings stores only digests of
   # their values, but its service account can read them.

@@ -3,6 +3,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use tidings_kubernetes_client::Config as ClientConfig;
+use tidings_kubernetes_kinds::Kinds;
 use tidings_redaction::Policy;
 use tidings_settings::{
     File, HOUR, InstanceField, List, NamedInstances, OrAuto, OrOff, SECOND, Switch, Text, TimeSpan,
@@ -11,8 +12,8 @@ use tidings_settings::{
 use tidings_text::secret_url::SecretUrl;
 
 use crate::kind_sets::{
-    BASIC, BASIC_CLUSTER_KINDS, BASIC_KINDS, DEFAULTS, RELATED, RELATED_CLUSTER_KINDS,
-    RELATED_KINDS,
+    BASIC, BASIC_CLUSTER_KINDS, BASIC_KINDS, CUSTOM, DEFAULTS, Defaults, RELATED,
+    RELATED_CLUSTER_KINDS, RELATED_KINDS,
 };
 
 /// Maximum number of watches of one cluster. Each has a connection, and a position in the cursor's record.
@@ -72,9 +73,10 @@ section! {
         namespaces: Vec<String> = Vec::new(),
         /// Kinds to follow, such as `secrets`. `basic` stands for Events, workloads, Pods, Nodes and Namespaces.
         /// `related` stands for ConfigMaps, Services, policies and further kinds that can break a workload, as far as
-        /// the cluster has them and the account may read them. `defaults` stands for both sets. If an earlier version
-        /// of tidings, which did not know `related`, has begun to follow the cluster, `defaults` stands only for
-        /// `basic`. A custom resource is followed as soon as it is defined.
+        /// the cluster has them and the account may read them. `custom` stands for the resources of well-known
+        /// operators, and for those that own Pods, under the same conditions. `defaults` stands for all three sets. If
+        /// an earlier version of tidings has begun to follow the cluster, `defaults` stands only for the sets that this
+        /// version knew. A custom resource is followed as soon as it is defined.
         #[setting(KINDS)]
         kinds: Vec<String> = vec![DEFAULTS.to_owned()],
         /// Follows only objects with these labels, such as `team=shop,tier!=test`. It does not apply to Events, to
@@ -145,7 +147,7 @@ impl KubernetesConfig {
         for name in &self.kinds {
             match name.as_str() {
                 DEFAULTS | BASIC => names.extend(self.in_scope(&BASIC_KINDS, &BASIC_CLUSTER_KINDS)),
-                RELATED => {}
+                RELATED | CUSTOM => {}
                 name => names.push(name),
             }
         }
@@ -161,11 +163,19 @@ impl KubernetesConfig {
     }
 
     /// The kinds to follow if they exist and are readable.
-    pub(crate) fn optional_kinds(&self, defaults_have_related: bool) -> Vec<&'static str> {
-        match self.has_kind(RELATED) || (defaults_have_related && self.has_kind(DEFAULTS)) {
-            true => self.in_scope(&RELATED_KINDS, &RELATED_CLUSTER_KINDS),
-            false => Vec::new(),
+    pub(crate) fn optional_kinds(&self, defaults: Defaults) -> Vec<&'static str> {
+        let mut names = Vec::new();
+        if self.has_kind(RELATED) || (defaults.have_related && self.has_kind(DEFAULTS)) {
+            names = self.in_scope(&RELATED_KINDS, &RELATED_CLUSTER_KINDS);
         }
+        if self.follows_custom_kinds(defaults) {
+            names.extend(Kinds::built_in().followed());
+        }
+        names
+    }
+
+    pub(crate) fn follows_custom_kinds(&self, defaults: Defaults) -> bool {
+        self.has_kind(CUSTOM) || (defaults.have_custom && self.has_kind(DEFAULTS))
     }
 
     pub(crate) fn has_kind(&self, name: &str) -> bool {

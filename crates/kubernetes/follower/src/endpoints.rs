@@ -4,8 +4,8 @@ use tidings_source::{Change, ObjectName, ObjectState};
 
 use crate::kind::{DELETED, ENDPOINT_SLICE_TOPIC, NAMESPACE_TOPIC, SERVICE_TOPIC};
 use crate::model::Kubernetes;
-use crate::payload::controller_status::{HAS_ENDPOINTS, NO_ENDPOINTS};
 use crate::payload::json::Json;
+use crate::payload::judge::{HAS_ENDPOINTS, NO_ENDPOINTS};
 use crate::payload::lineage::Lineage;
 use crate::payload::steps::{LISTED, without_endpoints};
 

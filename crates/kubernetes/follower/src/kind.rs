@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use tidings_kubernetes_client::Resource;
+use tidings_kubernetes_kinds::topic_of;
 use tidings_source::Kind;
 
 pub(crate) const ARGO_APPLICATION_TOPIC: &str = "KubeApplication.argoproj.io";
@@ -54,17 +55,6 @@ impl Kind for ObjectKind {
 
     fn deletion_type(&self) -> &str {
         DELETED
-    }
-}
-
-/// The topic of a kind. Stored: never change it.
-///
-/// The prefix separates it from Nomad's topics. A custom resource adds its group, because kinds such as `Service` and
-/// `Cluster` exist in several.
-pub(crate) fn topic_of(group: &str, kind: &str) -> String {
-    match !group.contains('.') || group.ends_with(".k8s.io") {
-        true => format!("Kube{kind}"),
-        false => format!("Kube{kind}.{group}"),
     }
 }
 

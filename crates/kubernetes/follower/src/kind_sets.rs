@@ -1,12 +1,21 @@
 //! The words in `kinds` that stand for several kinds.
 
-/// Stands for [`BASIC`] and [`RELATED`]. For a cluster that a version without related kinds has followed, it stands only
-/// for [`BASIC`].
+/// Stands for [`BASIC`], [`RELATED`] and [`CUSTOM`]. For a cluster that an earlier version has followed, it stands only
+/// for those that this version had.
 pub(crate) const DEFAULTS: &str = "defaults";
 /// Stands for [`BASIC_KINDS`].
 pub(crate) const BASIC: &str = "basic";
 /// Stands for [`RELATED_KINDS`].
 pub(crate) const RELATED: &str = "related";
+/// Stands for the custom kinds that the descriptions name, and for those that own Pods.
+pub(crate) const CUSTOM: &str = "custom";
+
+/// The optional sets that [`DEFAULTS`] includes in one cluster.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Defaults {
+    pub(crate) have_related: bool,
+    pub(crate) have_custom: bool,
+}
 
 pub(crate) const BASIC_KINDS: [&str; 8] = [
     "events",
@@ -87,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn chart_grants_the_same_related_kinds() {
+    fn chart_grants_the_same_optional_kinds() {
         let path = concat!(
             env!("CARGO_MANIFEST_DIR"),
             "/../../../deploy/helm/tidings/templates/_helpers.tpl"
@@ -105,5 +114,7 @@ mod tests {
         };
         assert_eq!(words("relatedKinds"), RELATED_KINDS);
         assert_eq!(words("relatedClusterKinds"), RELATED_CLUSTER_KINDS);
+        let described = tidings_kubernetes_kinds::Kinds::built_in().followed();
+        assert_eq!(words("customKinds"), Vec::from_iter(described));
     }
 }

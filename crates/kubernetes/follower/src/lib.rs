@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! requests/   a task for each watch, and the lists
-//!    │ payload/   removes noise and secrets from the raw JSON, and derives the status
+//!    │ payload/   removes noise and secrets from the raw JSON, and stores what the kind's description says
 //!    ▼
 //! tracker/    positions, gaps, repeats of Events, owners ──▶ tidings_source ──▶ timeline
 //! ```
@@ -20,7 +20,7 @@
 //! - The version of an object is the digest of what is stored. So a change of a field that is not stored is neither an
 //!   event nor evidence of a gap.
 //! - An upgrade adds no kinds. The cursor records whether `defaults` includes the optional kinds of `kind_sets`. The
-//!   same field of the cursor decides whether `payload/controller_noise` trims objects.
+//!   same fields of the cursor decide whether `payload/controller_noise` trims objects.
 //! - `managedFields` accompany a change in `Change::unstored`, and never reach the timeline. The fields beside `Object`
 //!   are not part of the digest, so a new one causes no event after an upgrade.
 //! - Each `RolloutStarted` gets one end before the next. The open rollout is part of the stored object

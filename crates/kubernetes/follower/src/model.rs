@@ -1,3 +1,4 @@
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ring::rand::{SystemRandom, generate};
@@ -56,6 +57,12 @@ pub(crate) struct Notes {
     /// upgrade adds no kinds.
     #[serde(default)]
     pub(crate) defaults_have_related: bool,
+    /// The same for the custom kinds.
+    #[serde(default)]
+    pub(crate) defaults_have_custom: bool,
+    /// The topics of the custom kinds that were seen to own Pods.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) owner_kinds: BTreeSet<String>,
 }
 
 impl Default for Notes {
@@ -66,6 +73,8 @@ impl Default for Notes {
             events_stored_until: None,
             values_key: key.expose(),
             defaults_have_related: true,
+            defaults_have_custom: true,
+            owner_kinds: BTreeSet::new(),
         }
     }
 }

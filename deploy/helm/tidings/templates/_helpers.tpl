@@ -88,6 +88,22 @@ chart: its timeline keeps its kinds, so an upgrade must not extend its role. The
 {{- if or (not (dig "data" "kubernetes.toml" "" $existing)) (dig "metadata" "annotations" "tidings/default-kinds" "" $existing) }}true{{ end }}
 {{- end }}
 
+{{- /* The same for the custom kinds. */}}
+{{- define "tidings.defaultsHaveCustom" -}}
+{{- $existing := lookup "v1" "ConfigMap" .Release.Namespace (include "tidings.name" .) | default dict }}
+{{- if or (not (dig "data" "kubernetes.toml" "" $existing)) (contains "custom" (dig "metadata" "annotations" "tidings/default-kinds" "" $existing)) }}true{{ end }}
+{{- end }}
+
+{{- /* The kinds of `custom` that are known in advance. */}}
+{{- define "tidings.customKinds" -}}
+rollouts.argoproj.io cronworkflows.argoproj.io certificates.cert-manager.io issuers.cert-manager.io
+clusterissuers.cert-manager.io clusters.postgresql.cnpg.io externalsecrets.external-secrets.io
+secretstores.external-secrets.io clustersecretstores.external-secrets.io nodepools.karpenter.sh scaledobjects.keda.sh
+scaledjobs.keda.sh services.serving.knative.dev configurations.serving.knative.dev revisions.serving.knative.dev
+kafkas.kafka.strimzi.io kafkaconnects.kafka.strimzi.io kafkaconnectors.kafka.strimzi.io kafkanodepools.kafka.strimzi.io
+strimzipodsets.core.strimzi.io
+{{- end }}
+
 {{- /* The kinds of `related` that have a namespace, and the others. */}}
 {{- define "tidings.relatedKinds" -}}
 configmaps services endpointslices.discovery.k8s.io networkpolicies.networking.k8s.io ingresses.networking.k8s.io
@@ -127,7 +143,7 @@ last_lines = true
 {{- define "tidings.rules" -}}
 {{- $values := .Values.kubernetes }}
 {{- $words := include "tidings.kinds" . | fromJsonArray }}
-{{- $kinds := without $words "defaults" "basic" "related" }}
+{{- $kinds := without $words "defaults" "basic" "related" "custom" }}
 {{- if or (has "defaults" $words) (has "basic" $words) }}
 {{- $kinds = concat $kinds (splitList " " "events pods deployments.apps replicasets.apps statefulsets.apps daemonsets.apps jobs.batch cronjobs.batch") }}
 {{- if not $values.namespaces }}{{ $kinds = concat $kinds (list "nodes" "namespaces") }}{{ end }}
@@ -135,6 +151,9 @@ last_lines = true
 {{- if or (has "related" $words) (and (has "defaults" $words) (include "tidings.defaultsHaveRelated" .)) }}
 {{- $kinds = concat $kinds (regexSplit `\s` (include "tidings.relatedKinds" .) -1) }}
 {{- if not $values.namespaces }}{{ $kinds = concat $kinds (regexSplit `\s` (include "tidings.relatedClusterKinds" .) -1) }}{{ end }}
+{{- end }}
+{{- if or (has "custom" $words) (and (has "defaults" $words) (include "tidings.defaultsHaveCustom" .)) }}
+{{- $kinds = concat $kinds (regexSplit `\s` (include "tidings.customKinds" .) -1) }}
 {{- end }}
 {{- $core := "configmaps endpoints events limitranges namespaces nodes persistentvolumeclaims persistentvolumes pods podtemplates replicationcontrollers resourcequotas secrets serviceaccounts services" }}
 {{- $groups := dict }}

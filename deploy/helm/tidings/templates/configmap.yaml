@@ -5,7 +5,7 @@ metadata:
   labels: {{- include "tidings.labels" . | nindent 4 }}
   {{- if include "tidings.defaultsHaveRelated" . }}
   annotations:
-    tidings/default-kinds: basic,related
+    tidings/default-kinds: basic,related{{ if include "tidings.defaultsHaveCustom" . }},custom{{ end }}
   {{- end }}
 data:
   {{- with include "tidings.kubernetesConfig" . }}

@@ -1,10 +1,11 @@
 //! What particular controllers rewrite constantly, or repeat from other objects.
 
 use serde_json::Value;
+use tidings_kubernetes_kinds::Kinds;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::controller_status::is_exhausted;
 use super::json::Json;
+use super::quota::is_exhausted;
 
 const KUSTOMIZATION_TOPIC: &str = "KubeKustomization.kustomize.toolkit.fluxcd.io";
 
@@ -52,6 +53,17 @@ pub(super) fn is_routine_check(topic: &str, object: Json<'_>) -> bool {
         && status["observedGeneration"] == metadata["generation"]
         && status["lastAttemptedRevision"] == status["lastAppliedRevision"]
         && metadata["deletionTimestamp"].is_null()
+}
+
+/// The object without the heartbeats that its kind's description names. `None` if there are none.
+pub(super) fn without_heartbeats(topic: &str, object: Json<'_>) -> Option<String> {
+    let heartbeats = &Kinds::built_in().of(topic).heartbeats;
+    heartbeats.first()?;
+    let mut object: Value = serde_json::from_str(object.0).ok()?;
+    retain(&mut object, "/status", |name, _| {
+        heartbeats.iter().all(|it| it != name)
+    });
+    Some(object.to_string())
 }
 
 /// The object without the noise of its kind. `None` if the kind has none.

@@ -1,14 +1,12 @@
 //! Chooses the `Type` of an object's event, by comparing two payloads.
 
 use tidings_encoding::fields_of;
+use tidings_kubernetes_kinds::Kinds;
 
 use super::edit::Edit;
 use super::json::Json;
 use super::status::Failure;
 use crate::kind::{ARGO_APPLICATION_TOPIC, ENDPOINT_SLICE_TOPIC, NODE_TOPIC, POD_TOPIC};
-
-/// The kinds that replace their Pods when their template changes.
-pub(super) const ROLLING_TOPICS: [&str; 3] = ["KubeDeployment", "KubeStatefulSet", "KubeDaemonSet"];
 
 pub(crate) const ROLLOUT_STARTED: &str = "RolloutStarted";
 pub(super) const UPDATED: &str = "Updated";
@@ -41,7 +39,7 @@ pub(super) fn event_type(edit: &Edit<'_>) -> &'static str {
         {
             return "Ready";
         }
-        _ if ROLLING_TOPICS.contains(&topic)
+        _ if Kinds::built_in().of(topic).has_rollouts
             && differ(specs, "template")
             && has_new_spec(objects) =>
         {

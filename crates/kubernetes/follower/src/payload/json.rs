@@ -17,6 +17,11 @@ pub(crate) fn lossy_text(bytes: &[u8]) -> Cow<'_, str> {
     std::str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed)
 }
 
+pub(crate) fn first_bytes_on_one_line(text: &str, bytes_max: usize) -> String {
+    let text = text.trim();
+    text[..text.floor_char_boundary(bytes_max)].replace(char::is_control, " ")
+}
+
 impl<'a> OpenObject<'a> {
     /// See [`Json::get`].
     pub(crate) fn get(self, name: &str) -> Json<'a> {
@@ -85,9 +90,7 @@ impl<'a> Json<'a> {
 
     /// The beginning of the string on one line, with at most `bytes_max` bytes.
     pub(crate) fn line(self, bytes_max: usize) -> String {
-        let text = self.text();
-        let text = text.trim();
-        text[..text.floor_char_boundary(bytes_max)].replace(char::is_control, " ")
+        first_bytes_on_one_line(&self.text(), bytes_max)
     }
 
     /// Whether it is this string.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use serde::Serialize;
+use tidings_kubernetes_kinds::topic_of;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::event_type::uid_of;
@@ -10,7 +11,7 @@ use super::json::{Json, OpenObject};
 use super::workload::{Used, used_objects};
 use crate::kind::{
     ENDPOINT_SLICE_TOPIC, EVENT_TOPIC, NAME_BYTES_MAX, NODE_TOPIC, POD_TOPIC, SERVICE_TOPIC,
-    split_api_version, topic_of,
+    split_api_version,
 };
 
 /// Maximum number of owners of one object, with those of its owners. Each has two filter keys.

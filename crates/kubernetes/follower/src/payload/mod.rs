@@ -2,17 +2,17 @@
 
 mod addresses;
 mod controller_noise;
-pub(crate) mod controller_status;
 pub(crate) mod edit;
 pub(crate) mod event_type;
 pub(crate) mod failed_run;
 pub(crate) mod json;
+pub(crate) mod judge;
 pub(crate) mod lineage;
 mod pod_status;
+mod quota;
 pub(crate) mod record;
 pub(crate) mod reducer;
 mod status;
-mod status_rules;
 pub(crate) mod steps;
 pub(crate) mod telling_line;
 mod workload;

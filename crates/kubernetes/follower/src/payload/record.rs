@@ -7,8 +7,8 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::addresses::addresses_of;
 use super::edit::{MANAGED_AT, is_derived, latest_write};
 use super::json::{Json, OpenObject, lossy_text};
+use super::judge::status_of;
 use super::reducer::Reducer;
-use super::status_rules::status_of;
 use crate::kind::{ObjectKind, split_api_version};
 
 /// Size above which only the identity of an object is stored. Every server keeps each object in memory.

@@ -9,7 +9,7 @@ use tidings_encoding::{
 };
 use tidings_redaction::{Finding, Kind, Policy, Redaction, Redactor, Rules};
 
-use super::controller_noise::{is_ignored, is_routine_check, without_noise};
+use super::controller_noise::{is_ignored, is_routine_check, without_heartbeats, without_noise};
 use super::json::Json;
 use crate::config::KubernetesConfig;
 use crate::kind::ObjectKind;
@@ -61,6 +61,8 @@ pub(crate) struct Reducer {
     config_map_values: bool,
     /// Whether objects keep what particular controllers rewrite, as in the versions without related kinds.
     pub(crate) keeps_controller_noise: bool,
+    /// Whether custom resources keep their heartbeats, as in the versions without descriptions of kinds.
+    pub(crate) keeps_heartbeats: bool,
     /// Whether every value is read field by field. A test compares both ways.
     pub(super) copies_nothing: bool,
 }
@@ -95,6 +97,7 @@ impl Reducer {
             env_values: config.env_values,
             config_map_values: config.config_map_values,
             keeps_controller_noise: false,
+            keeps_heartbeats: false,
             copies_nothing: false,
         }
     }
@@ -136,7 +139,8 @@ impl Reducer {
         let topic = &*kind.topic;
         let trimmed = (!self.keeps_controller_noise)
             .then(|| without_noise(topic, object))
-            .flatten();
+            .flatten()
+            .or_else(|| (!self.keeps_heartbeats).then(|| without_heartbeats(topic, object))?);
         let object = trimmed.as_deref().map_or(object, Json);
         let hides_values = topic == "KubeConfigMap" && !self.config_map_values;
         let mut writer = Writer {

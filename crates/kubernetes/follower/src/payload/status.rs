@@ -1,6 +1,7 @@
 use serde::{Deserialize, Serialize};
+use tidings_kubernetes_kinds::{Health, Symptom, Verdict};
 
-use super::json::Json;
+use super::json::{Json, first_bytes_on_one_line};
 
 /// Maximum length of a message in a status. The object has the whole message.
 pub(super) const MESSAGE_BYTES_MAX: usize = 1 << 10;
@@ -13,6 +14,14 @@ pub(super) const WORD_BYTES_MAX: usize = 128;
 pub(super) struct Status {
     /// One word, such as `Running` or `CrashLoopBackOff`.
     pub(super) state: String,
+    /// What the state means, according to the description of the kind.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) health: Option<Health>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) symptom: Option<Symptom>,
+    /// Whether the failure cannot heal by itself.
+    #[serde(rename = "Final", skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_final: bool,
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(super) message: String,
     /// Ready containers or replicas, or successful Pods of a Job.
@@ -113,6 +122,22 @@ impl Status {
             ready: Some(ready),
             desired: Some(desired),
             ..self
+        }
+    }
+}
+
+impl From<Verdict> for Status {
+    fn from(verdict: Verdict) -> Status {
+        let (ready, desired) = verdict.counts.unzip();
+        Status {
+            state: first_bytes_on_one_line(&verdict.state, WORD_BYTES_MAX),
+            health: Some(verdict.health),
+            symptom: verdict.symptom,
+            is_final: verdict.is_final,
+            message: first_bytes_on_one_line(&verdict.message, MESSAGE_BYTES_MAX),
+            ready,
+            desired,
+            ..Status::default()
         }
     }
 }

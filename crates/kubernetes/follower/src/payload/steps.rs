@@ -2,14 +2,14 @@
 //! show the start of a rollout and its end.
 
 use tidings_encoding::fields_of;
+use tidings_kubernetes_kinds::{Description, Kinds, Role};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::controller_status::NO_ENDPOINTS;
 use super::edit::{EDIT_FIELDS, Edit};
-use super::event_type::{ROLLING_TOPICS, ROLLOUT_STARTED, UPDATED, event_type};
+use super::event_type::{ROLLOUT_STARTED, UPDATED, event_type};
 use super::json::Json;
+use super::judge::NO_ENDPOINTS;
 use super::status::{Rollout, Status};
-use super::status_rules::{ROLLOUT_COMPLETE, ROLLOUT_FAILED};
 
 /// `Type` of the events of a first list. The objects have existed before, so they are no news.
 pub(crate) const LISTED: &str = "Listed";
@@ -17,8 +17,9 @@ pub(crate) const LISTED: &str = "Listed";
 const EARLIER_TEMPLATES_MAX: usize = 10;
 
 const DEPLOYMENT_TOPIC: &str = "KubeDeployment";
-const JOB_TOPIC: &str = "KubeJob";
-const REPLICA_TOPICS: [&str; 2] = ["KubeReplicaSet", "KubeReplicationController"];
+/// The reasons of a Deployment's condition `Progressing` after a rollout.
+const ROLLOUT_COMPLETE: &str = "NewReplicaSetAvailable";
+const ROLLOUT_FAILED: &str = "ProgressDeadlineExceeded";
 
 /// One event of a version.
 pub(crate) struct Step {
@@ -34,8 +35,8 @@ pub(crate) fn steps(edit: &Edit<'_>, is_listed: bool) -> Vec<Step> {
         true => LISTED,
         false => event_type(edit),
     };
-    let is_workload =
-        ROLLING_TOPICS.contains(&topic) || REPLICA_TOPICS.contains(&topic) || topic == JOB_TOPIC;
+    let kind = Kinds::built_in().of(topic);
+    let is_workload = kind.has_rollouts || matches!(kind.role, Role::Replicas | Role::Job);
     let Some(mut status) = is_workload.then(|| Status::of_payload(current)).flatten() else {
         return vec![Step {
             event_type: own_type,
@@ -50,16 +51,16 @@ pub(crate) fn steps(edit: &Edit<'_>, is_listed: bool) -> Vec<Step> {
     }
     // A Deployment's own status shows an outage, also for its ReplicaSets.
     let is_owned_set =
-        REPLICA_TOPICS.contains(&topic) && Json(current).split_at_object().0.get("Owners").is_set();
+        kind.role == Role::Replicas && Json(current).split_at_object().0.get("Owners").is_set();
     let is_corrected = previous.is_some()
         && topic != DEPLOYMENT_TOPIC
         && !is_owned_set
-        && detect_outage(&before, &mut status);
+        && detect_outage(kind, &before, &mut status);
 
     let outcome = match &*status.state {
         state if is_listed || state == before.state => None,
         "ReplicaFailure" => Some("ReplicaFailure"),
-        "Failed" if topic == JOB_TOPIC => Some("Failed"),
+        "Failed" if kind.role == Role::Job => Some("Failed"),
         "Completed" => Some("Completed"),
         _ => None,
     };
@@ -91,9 +92,8 @@ pub(crate) fn steps(edit: &Edit<'_>, is_listed: bool) -> Vec<Step> {
 
 /// The payload with which the open rollout of a stored payload is cancelled. `None` if it has none.
 pub(crate) fn cancel_rollout(topic: &str, stored: &str) -> Option<String> {
-    let mut status = ROLLING_TOPICS
-        .contains(&topic)
-        .then(|| Status::of_payload(stored))??;
+    let mut status =
+        (Kinds::built_in().of(topic).has_rollouts).then(|| Status::of_payload(stored))??;
     status.rollout.as_mut().filter(|it| it.open)?.open = false;
     Some(without_event_fields(&status.replace_in(stored)))
 }
@@ -148,7 +148,7 @@ fn new_progress(previous: Option<&str>, current: &str) -> Option<&'static str> {
 }
 
 /// A workload without a ready Pod is unavailable if it had one, and otherwise still starts. Returns whether this applies.
-fn detect_outage(before: &Status, status: &mut Status) -> bool {
+fn detect_outage(kind: &Description, before: &Status, status: &mut Status) -> bool {
     let has_no_pod = status.ready == Some(0) && status.desired > Some(0);
     if !has_no_pod || !matches!(&*status.state, "Progressing" | "Unavailable") {
         return false;
@@ -162,6 +162,9 @@ fn detect_outage(before: &Status, status: &mut Status) -> bool {
     } else {
         "Progressing"
     };
-    state.clone_into(&mut status.state);
+    if let Some(verdict) = kind.meaning_of(state) {
+        (status.state, status.symptom) = (verdict.state, verdict.symptom);
+        status.health = Some(verdict.health);
+    }
     true
 }

@@ -8,7 +8,8 @@ use super::json::Json;
 use super::record::{OBJECT_BYTES_MAX, Record};
 use super::reducer::{Reducer, STRING_BYTES_MAX};
 use crate::config::KubernetesConfig;
-use crate::kind::{ObjectKind, topic_of};
+use crate::kind::ObjectKind;
+use tidings_kubernetes_kinds::topic_of;
 
 const PASSWORD: &str = "not-a-real-password";
 

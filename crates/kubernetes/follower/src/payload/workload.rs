@@ -1,24 +1,13 @@
 //! Finds the Pod template of any kind, and the objects that it refers to.
 
 use serde::{Deserialize, Serialize};
+use tidings_kubernetes_kinds::{Kinds, topic_of};
 
 use super::json::Json;
-use crate::kind::{NAME_BYTES_MAX, POD_TOPIC};
+use crate::kind::{NAME_BYTES_MAX, POD_TOPIC, split_api_version};
 
 /// Maximum number of objects in `Uses`. An event has at most 16 relations, and its owners and its node need some.
 const USES_MAX: usize = 12;
-
-/// The kinds that pass their Pod template on to the objects that they own. `Rollout` is Argo's.
-const WORKLOAD_KINDS: [&str; 8] = [
-    "CronJob",
-    "DaemonSet",
-    "Deployment",
-    "Job",
-    "ReplicaSet",
-    "ReplicationController",
-    "Rollout",
-    "StatefulSet",
-];
 
 const CONFIG_MAP: &str = "KubeConfigMap";
 const SECRET: &str = "KubeSecret";
@@ -41,12 +30,8 @@ pub(crate) struct Used {
 }
 
 /// The fields that lead from an object to the spec of its Pods, if it has any.
-pub(super) fn pod_spec_path(topic: &str) -> &'static [&'static str] {
-    match topic {
-        POD_TOPIC => &["spec"],
-        "KubeCronJob" => &["spec", "jobTemplate", "spec", "template", "spec"],
-        _ => &["spec", "template", "spec"],
-    }
+pub(super) fn pod_spec_path(topic: &str) -> &'static [String] {
+    &Kinds::built_in().of(topic).pod_spec
 }
 
 /// The fields of the spec of an object's Pods.
@@ -56,16 +41,21 @@ pub(super) fn pick_in_pod_spec<'a, const N: usize>(
     names: [&str; N],
 ) -> [Json<'a>; N] {
     let path = pod_spec_path(topic);
-    let spec = (path[1..].iter()).fold(object.open(path[0]), |it, name| it.open(name));
+    let spec = (path[1..].iter()).fold(object.open(&path[0]), |it, name| it.open(name));
     spec.pick(names)
 }
 
+/// Whether an owner passes its Pod template on to the object.
 pub(super) fn has_workload_owner(object: Json<'_>) -> bool {
     let mut owners = object.open("metadata").get("ownerReferences").items();
-    owners.any(|it| WORKLOAD_KINDS.contains(&&*it.get("kind").text()))
+    owners.any(|owner| {
+        let [api_version, kind] = owner.pick(["apiVersion", "kind"]).map(Json::text);
+        let topic = topic_of(split_api_version(&api_version).0, &kind);
+        topic != POD_TOPIC && Kinds::built_in().of(&topic).role.is_workload()
+    })
 }
 
-/// The ConfigMaps, Secrets, claims and service account of a Pod or a workload.
+/// The ConfigMaps, Secrets, claims and service account of a Pod or a workload, and the references of its kind.
 pub(super) fn used_objects(topic: &str, object: Json<'_>) -> Vec<Used> {
     let names = [
         "volumes",
@@ -122,6 +112,10 @@ pub(super) fn used_objects(topic: &str, object: Json<'_>) -> Vec<Used> {
     add(ACCOUNT, account);
     for secret in pull_secrets.items() {
         add(SECRET, secret.get("name"));
+    }
+    for reference in Kinds::built_in().of(topic).references(object.0) {
+        let name = serde_json::Value::from(reference.name).to_string();
+        add(&reference.topic, Json(&name));
     }
     used
 }

@@ -8,9 +8,9 @@ use futures_util::future::join_all;
 use tidings_kubernetes_client::{Client, Error, Resource};
 use tidings_source::{ALL, Kind as _};
 use tidings_text::error_chain::error_chain;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tracing::info;
 
 use super::watch_task::{RETRY_DELAY, WatchTask};
@@ -28,6 +28,8 @@ struct Search<'a> {
     required: Vec<&'a str>,
     /// The related kinds.
     optional: Vec<&'a str>,
+    /// The topics of the custom kinds that own Pods. `None` if those are not followed.
+    owner_kinds: Option<watch::Receiver<BTreeSet<String>>>,
     /// When to search for the optional kinds again.
     optional_due_at: Instant,
     topics: BTreeSet<Arc<str>>,
@@ -50,6 +52,7 @@ pub(super) async fn follow_kinds(
     client: Client,
     config: Arc<KubernetesConfig>,
     optional: Vec<&'static str>,
+    owner_kinds: Option<watch::Receiver<BTreeSet<String>>>,
     reducer: Reducer,
     updates: mpsc::Sender<Update>,
 ) -> Option<()> {
@@ -65,6 +68,7 @@ pub(super) async fn follow_kinds(
         config: &config,
         required: config.required_kinds(),
         optional,
+        owner_kinds,
         optional_due_at: Instant::now(),
         topics: BTreeSet::new(),
         spare_watches: WATCHES_MAX.saturating_sub(config.required_watches()),
@@ -72,7 +76,8 @@ pub(super) async fn follow_kinds(
     };
     let mut tasks = JoinSet::new();
     let mut retry_delay = RETRY_DELAY;
-    while !search.required.is_empty() || !search.optional.is_empty() {
+    while !search.required.is_empty() || !search.optional.is_empty() || search.owner_kinds.is_some()
+    {
         let (discovery, retry_after) = search.next_round().await;
         let (watches, is_complete) = (discovery.watches.clone(), discovery.is_complete);
         updates.send(Update::Discovered(discovery)).await.ok()?;
@@ -80,11 +85,17 @@ pub(super) async fn follow_kinds(
             tasks
                 .spawn(WatchTask::new(client.clone(), reducer.clone(), updates.clone()).run(watch));
         }
-        let delay = match is_complete {
-            true => config.watch_timeout,
-            false => retry_delay.next_delay().max(retry_after),
-        };
-        sleep(delay).await;
+        match (is_complete, &mut search.owner_kinds) {
+            (true, Some(owner_kinds)) => {
+                // An error means that the tracker is gone.
+                timeout(config.watch_timeout, owner_kinds.changed())
+                    .await
+                    .unwrap_or(Ok(()))
+                    .ok()?;
+            }
+            (true, None) => sleep(config.watch_timeout).await,
+            (false, _) => sleep(retry_delay.next_delay().max(retry_after)).await,
+        }
     }
     tasks.join_all().await;
     None
@@ -95,7 +106,10 @@ impl<'a> Search<'a> {
     async fn next_round(&mut self) -> (Discovery, Duration) {
         // The optional kinds are searched first and added last, so that a kind in both lists is required.
         let mut optional_failures = Failures::default();
-        let served = self.find_optional(&mut optional_failures).await;
+        let mut served = self.find_optional(&mut optional_failures).await;
+        served.extend(self.find_owner_kinds(&mut optional_failures).await);
+        // A Role cannot grant a kind without namespaces.
+        served.retain(|it| it.is_namespaced || self.config.namespaces.is_empty());
         let mut failures = Failures::default();
         let mut watches = Vec::new();
         for resource in self.find_required(&mut failures).await {
@@ -176,6 +190,31 @@ impl<'a> Search<'a> {
         served.resources
     }
 
+    /// The custom kinds that own Pods, and have no watch yet.
+    async fn find_owner_kinds(&mut self, failures: &mut Failures<'a>) -> Vec<Resource> {
+        let topics = self
+            .owner_kinds
+            .as_mut()
+            .map(|it| it.borrow_and_update().clone());
+        let mut found = Vec::new();
+        for topic in topics.into_iter().flatten() {
+            if self.topics.contains(&*topic) {
+                continue;
+            }
+            match self
+                .client
+                .discover(topic.strip_prefix("Kube").unwrap_or(&topic))
+                .await
+            {
+                Ok(resource) => found.push(resource),
+                // Pods outlive the definition of their owner's kind.
+                Err(Error::UnknownKind { .. } | Error::NotWatchable { .. }) => {}
+                Err(error) => failures.add(&["the kinds that own Pods"], &error),
+            }
+        }
+        found
+    }
+
     /// Empty if the kind was found before: several names can mean the same kind.
     fn new_watches(&mut self, resource: Resource) -> Vec<Watch> {
         let kind = ObjectKind::new(resource);
@@ -196,6 +235,7 @@ impl<'a> Failures<'a> {
     fn add(&mut self, names: &[&'a str], error: &Error) {
         let failed = self.by_cause.entry(error_chain(error)).or_default();
         failed.extend(names);
+        failed.dedup();
         self.retry_after = (self.retry_after).max(error.retry_after().unwrap_or_default());
     }
 

@@ -20,7 +20,7 @@ use tracing::Instrument as _;
 use super::discovery::follow_kinds;
 use super::lists::list_objects;
 use crate::config::KubernetesConfig;
-use crate::kind_sets::RELATED;
+use crate::kind_sets::{CUSTOM, RELATED};
 use crate::last_lines::{describe_last_lines, dropped_runs, read_logs, read_runs};
 use crate::model::Kubernetes;
 use crate::payload::reducer::Reducer;
@@ -69,7 +69,8 @@ impl KubernetesSource {
         };
         let mut reducer = Reducer::new(&tracker.values_key, &config);
         reducer.keeps_controller_noise =
-            !tracker.defaults_have_related && !config.has_kind(RELATED);
+            !tracker.defaults.have_related && !config.has_kind(RELATED);
+        reducer.keeps_heartbeats = !tracker.defaults.have_custom && !config.has_kind(CUSTOM);
         reducer
     }
 }
@@ -116,7 +117,8 @@ impl Source for KubernetesSource {
         let following = follow_kinds(
             self.client.clone(),
             Arc::clone(&self.config),
-            self.config.optional_kinds(tracker.defaults_have_related),
+            self.config.optional_kinds(tracker.defaults),
+            (self.config.follows_custom_kinds(tracker.defaults)).then(|| tracker.owner_kinds()),
             reducer,
             updates,
         );

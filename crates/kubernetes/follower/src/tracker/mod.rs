@@ -6,6 +6,7 @@
 mod followed;
 mod health;
 mod owner_directory;
+mod owner_kinds;
 mod owner_wait;
 mod repeats;
 mod reset;
@@ -20,13 +21,15 @@ use tidings_source::{
     SharedStatus, Tracker, WatchState,
 };
 use tidings_timeline::StateView;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use crate::change::{Action, refine};
 use crate::kind::{DELETED, POD_TOPIC};
+use crate::kind_sets::Defaults;
 use crate::last_lines::UnreadRuns;
 use crate::model::Kubernetes;
 use crate::payload::event_type::uid_of;
+use crate::payload::json::lossy_text;
 use crate::payload::lineage::Lineage;
 use crate::payload::record::Record;
 use crate::position::{Position, Progress};
@@ -36,6 +39,7 @@ use followed::{Output, Phase};
 pub(crate) use health::describe;
 use health::{Notice, notice};
 use owner_directory::OwnerDirectory;
+use owner_kinds::OwnerKinds;
 use owner_wait::OwnerWait;
 use reset::Reset;
 use watches::Watches;
@@ -50,8 +54,8 @@ pub(crate) struct KubernetesTracker {
     unread_runs: UnreadRuns,
     /// See [`Notes::values_key`](crate::model::Notes::values_key).
     pub(crate) values_key: [u8; 16],
-    /// See [`Notes::defaults_have_related`](crate::model::Notes::defaults_have_related).
-    pub(crate) defaults_have_related: bool,
+    pub(crate) defaults: Defaults,
+    owner_kinds: OwnerKinds,
     /// Why some kinds are not found.
     unknown_kinds: Vec<String>,
     /// Why some optional kinds have no watch.
@@ -74,6 +78,11 @@ impl KubernetesTracker {
             Some(_) => Vec::new(),
             None => self.watches.to_list(self.now),
         }
+    }
+
+    /// The topics of the custom kinds that own Pods.
+    pub(crate) fn owner_kinds(&self) -> watch::Receiver<BTreeSet<String>> {
+        self.owner_kinds.subscribe()
     }
 
     fn parts(&mut self) -> (&mut Watches, Output<'_>) {
@@ -222,7 +231,11 @@ impl Tracker<Kubernetes> for KubernetesTracker {
             waiting: OwnerWait::new(OwnerDirectory::new(state.clone())),
             unread_runs: UnreadRuns::new(follower, state),
             values_key: follower.cursor.notes.values_key,
-            defaults_have_related: follower.cursor.notes.defaults_have_related,
+            defaults: Defaults {
+                have_related: follower.cursor.notes.defaults_have_related,
+                have_custom: follower.cursor.notes.defaults_have_custom,
+            },
+            owner_kinds: OwnerKinds::new(follower.cursor.notes.owner_kinds.clone()),
             unknown_kinds: Vec::new(),
             discovery_hints: Vec::new(),
             hidden_namespaces: BTreeSet::new(),
@@ -278,6 +291,8 @@ impl Tracker<Kubernetes> for KubernetesTracker {
     fn on_tick(&mut self, follower: &mut Follower, state: &StateView, now: Timestamp) {
         self.now = now;
         self.waiting.directory.set_state(state.clone());
+        let saved_kinds = &mut follower.cursor.notes.owner_kinds;
+        follower.is_cursor_unsaved |= self.owner_kinds.save_in(saved_kinds);
         if self.reset.is_some() {
             follower.needs_comparison = true;
             return;
@@ -315,6 +330,9 @@ impl Tracker<Kubernetes> for KubernetesTracker {
         }
         let is_stored = refine(change, previous, &self.waiting.directory, steps);
         if is_stored {
+            if let ObjectState::Exists(payload) = &change.object {
+                self.owner_kinds.notice(&change.topic, &lossy_text(payload));
+            }
             self.waiting.directory.add_proposed(change);
             self.unread_runs
                 .on_proposed(change, previous.map(|(_, it)| it));

@@ -1,4 +1,4 @@
-//! Recognises by their names the annotations in which controllers keep their own state.
+//! Recognises the annotations in which controllers keep their own state, by their names and by their values.
 
 /// Beginnings of names.
 const PREFIXES: [&str; 31] = [
@@ -56,4 +56,20 @@ const ENDINGS: [&str; 10] = [
 pub(super) fn is_bookkeeping(name: &str) -> bool {
     let letters = name.replace(['-', '_', '.'], "").to_ascii_lowercase();
     PREFIXES.iter().any(|it| name.starts_with(it)) || ENDINGS.iter().any(|it| letters.ends_with(it))
+}
+
+/// Whether a value has a time of day, or the seconds, milliseconds or nanoseconds since 1970.
+pub(super) fn has_time(value: &str) -> bool {
+    let is_clock = |it: &[u8]| {
+        let is_expected = |(at, byte): (usize, &u8)| match at % 3 {
+            2 => *byte == b':',
+            _ => byte.is_ascii_digit(),
+        };
+        it.iter().enumerate().all(is_expected)
+    };
+    let is_unix_time =
+        |number: &str| matches!(number.len(), 10 | 13 | 16 | 19) && number.starts_with(['1', '2']);
+    value.as_bytes().windows("23:59:59".len()).any(is_clock)
+        || (value.split(|it: char| !it.is_ascii_alphanumeric()))
+            .any(|word| word.bytes().all(|it| it.is_ascii_digit()) && is_unix_time(word))
 }

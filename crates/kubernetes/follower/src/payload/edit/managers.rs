@@ -81,6 +81,16 @@ impl<'a> Managers<'a> {
         })
     }
 
+    /// Whether a program has written a field, and has nothing but annotations in the object. A deployment tool has more.
+    pub(super) fn is_annotators(&self, field: &ChangedField<'_>) -> bool {
+        let has_only = |node: Json<'_>, name: &str| fields_of(node.0).all(|(it, _)| it == name);
+        self.owners_of(field).iter().any(|owner| {
+            !owner.name.starts_with("kubectl")
+                && has_only(owner.fields, "f:metadata")
+                && has_only(owner.fields.get("f:metadata"), "f:annotations")
+        })
+    }
+
     /// Several appliers can share a field. The latest one has changed it, and the others have agreed before.
     fn owners_of(&self, field: &ChangedField<'_>) -> Vec<&Entry<'a>> {
         if field.is_removed {

@@ -4,13 +4,16 @@ mod annotations;
 mod fields;
 mod managers;
 
+use std::time::Duration;
+
 use tidings_encoding::{Timestamp, fields_of};
 use tidings_timeline::ERASED_MEMBER;
 
 use super::json::Json;
 use super::workload::has_workload_owner;
 use crate::kind::{ENDPOINT_SLICE_TOPIC, EVENT_TOPIC, POD_TOPIC};
-use annotations::is_bookkeeping;
+use crate::position::elapsed;
+use annotations::{has_time, is_bookkeeping};
 use fields::{ChangedField, Differences, Step, differing_fields};
 use managers::Managers;
 pub(super) use managers::latest_write;
@@ -26,6 +29,8 @@ const PATHS_MAX: usize = 8;
 const PATH_BYTES_MAX: usize = 512;
 /// Maximum number of names in `ChangedBy`.
 const MANAGERS_MAX: usize = 4;
+/// A program that replaces an annotation again within this time only keeps it up to date.
+const STAMP_PAUSE_MAX: Duration = Duration::from_secs(150);
 
 /// The step from one version of an object to the next.
 #[derive(Clone, Copy)]
@@ -115,16 +120,31 @@ impl<'a> Edit<'a> {
         if annotations[0] == annotations[1] || self.is_of_derived_object() {
             return Vec::new();
         }
-        let mut differences = Differences::default();
+        let (managers, mut edited) = (Managers::parse(self.managed_fields), Vec::new());
         for (name, values) in differing_fields(annotations) {
-            if !is_bookkeeping(&name) && !self.is_rewritten(values) {
-                let [metadata, annotations] = ["metadata", "annotations"].map(Step::field);
-                differences.add_below(&[metadata, annotations, Step::Field(name)], values);
+            if is_bookkeeping(&name) || self.is_rewritten(values) {
+                continue;
             }
+            let is_stamp = !name.to_ascii_lowercase().contains("restart") && self.is_stamp(values);
+            let mut differences = Differences::default();
+            let [metadata, annotations] = ["metadata", "annotations"].map(Step::field);
+            differences.add_below(&[metadata, annotations, Step::Field(name)], values);
+            edited.extend(differences.found.into_iter().filter(|it| {
+                !(managers.is_controllers(it) || (is_stamp && managers.is_annotators(it)))
+            }));
         }
-        let managers = Managers::parse(self.managed_fields);
-        differences.found.retain(|it| !managers.is_controllers(it));
-        differences.found
+        edited
+    }
+
+    /// Whether a value replaces another as a heartbeat does: both are times, or the previous write was a moment ago.
+    fn is_stamp(&self, [old, new]: [Json<'_>; 2]) -> bool {
+        let writes = managed_at(self.previous.unwrap_or_default()).zip(managed_at(self.current));
+        let is_soon = |(previous, current)| {
+            previous < current && elapsed(previous, current) <= STAMP_PAUSE_MAX
+        };
+        old.is_set()
+            && new.is_set()
+            && ((has_time(&old.text()) && has_time(&new.text())) || writes.is_some_and(is_soon))
     }
 
     /// Whether an erasure or new rules for hiding explain why two values differ, and no manager has written since.
