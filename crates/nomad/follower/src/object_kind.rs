@@ -1,5 +1,7 @@
 use tidings_source::Kind;
 
+use crate::polling::checks::CHECKS_TOPIC;
+
 /// A kind of objects that Nomad can list.
 #[derive(Debug, PartialEq, Eq)]
 pub struct ObjectKind {
@@ -35,7 +37,8 @@ pub struct ObjectKind {
 impl ObjectKind {
     /// The kind of a topic. `None` if the topic is unknown.
     pub(crate) fn of(topic: &str) -> Option<&'static ObjectKind> {
-        OBJECT_KINDS.iter().find(|kind| kind.topic == topic)
+        let mut kinds = OBJECT_KINDS.iter().chain([&CHECKS_KIND]);
+        kinds.find(|kind| kind.topic == topic)
     }
 }
 
@@ -99,6 +102,15 @@ const GLOBAL: ObjectKind = ObjectKind {
 const ACL: ObjectKind = ObjectKind {
     needs_management_token: true,
     ..GLOBAL
+};
+
+/// The results of an allocation's checks. Nomad has no list of them.
+pub(crate) static CHECKS_KIND: ObjectKind = ObjectKind {
+    topic: CHECKS_TOPIC,
+    payload_field: CHECKS_TOPIC,
+    deletion_type: "ChecksEnded",
+    is_streamed: false,
+    ..NAMESPACED
 };
 
 /// The kinds that are compared with the state.

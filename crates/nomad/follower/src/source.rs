@@ -15,6 +15,8 @@ use crate::follower_config::FollowerConfig;
 use crate::listing::{Lister, read_object};
 use crate::model::Nomad;
 use crate::object_kind::{ObjectKind, SCALING_EVENT};
+use crate::polling::checks::{CHECKS_TOPIC, UNREAD_CHECKS, poll_checks};
+use crate::polling::variables::{VARIABLE_TOPIC, watch_variables};
 use crate::stream::{STREAMED_NAMESPACES, StreamReader, StreamUpdate};
 use crate::tracker::NomadTracker;
 
@@ -66,14 +68,27 @@ impl Source for NomadSource {
     ) -> impl Future<Output = ()> + Send + 'static + use<> {
         let (NomadSource { client, config }, status) = (self.clone(), follower.status.clone());
         let inherited = (tracker.streams.coverage.as_ref()).map(|it| it.coverage.clone());
+        let allocations = tracker.checks.allocations.subscribe();
         async move {
-            if config.stream_topics().is_empty() && !config.topics.is_empty() {
-                // Only comparisons find changes of these topics.
-                let _ = updates.send(StreamUpdate::Settled).await;
-                return updates.closed().await;
+            let stream = async {
+                if config.stream_topics().is_empty() && !config.topics.is_empty() {
+                    // The event stream has none of these topics.
+                    let _ = updates.send(StreamUpdate::Settled).await;
+                    return updates.closed().await;
+                }
+                let streams = StreamReader::new(
+                    client.clone(),
+                    Arc::clone(&config),
+                    updates.clone(),
+                    status.clone(),
+                );
+                streams.run(inherited).await;
+            };
+            tokio::select! {
+                () = stream => {}
+                () = poll_checks(&client, allocations, &updates, &status), if config.follows(CHECKS_TOPIC) => {}
+                () = watch_variables(&client, &config.scope.namespace, &updates), if config.follows(VARIABLE_TOPIC) => {}
             }
-            let streams = StreamReader::new(client, config, updates, status);
-            streams.run(inherited).await;
         }
     }
 
@@ -118,5 +133,6 @@ impl Source for NomadSource {
     fn describe(&self, status: &mut FollowerStatus) {
         status.set_detail("Region", self.config.nomad.region.clone());
         status.set_detail(STREAMED_NAMESPACES, Value::Null);
+        status.set_detail(UNREAD_CHECKS, 0);
     }
 }

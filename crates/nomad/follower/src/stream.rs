@@ -17,6 +17,8 @@ use tracing::{info, warn};
 use crate::coverage::Coverage;
 use crate::follower_config::FollowerConfig;
 use crate::plan::{NAMESPACE_STREAMS_MAX, Plan, Planner};
+use crate::polling::checks::{CheckResults, CheckedAllocation};
+use crate::polling::variables::ListedVariable;
 use crate::stall::StallWatch;
 
 /// Time limit for the first frame. Nomad sends the requested frame immediately if it has it.
@@ -28,7 +30,7 @@ const REFUSED_WAIT: Duration = Duration::from_secs(10);
 /// The field of the status with the namespaces that have an event stream of their own.
 pub(crate) const STREAMED_NAMESPACES: &str = "StreamedNamespaces";
 
-/// What happened on the event streams.
+/// What happened on the event streams, or was found beside them.
 #[derive(Debug)]
 pub enum StreamUpdate {
     /// Asks for the index from which to request these streams.
@@ -45,6 +47,12 @@ pub enum StreamUpdate {
     Closed,
     /// The token may not read any stream.
     Refused,
+    /// The client of an allocation has sent the results of its checks.
+    Checks(CheckedAllocation, CheckResults),
+    /// The list of variables has another version of this one.
+    Variable(ListedVariable),
+    /// That list lacks a variable that it had.
+    VariableMissing,
 }
 
 /// Why streams were closed without an error.

@@ -25,6 +25,8 @@ use crate::gap::is_possible;
 use crate::model::{Nomad, object_index};
 use crate::object_kind::{Absence, ObjectKind, SCALING_EVENT};
 use crate::open_streams::Streams;
+use crate::polling::check_history::CheckHistories;
+use crate::polling::variables::{ListedVariable, VARIABLE_TOPIC};
 use crate::progress::{EventPosition, Progress, StreamPosition};
 use crate::scaling;
 use crate::stream::StreamUpdate;
@@ -36,6 +38,9 @@ const TOPICS_WITH_RANDOM_KEYS: [&str; 3] = ["Allocation", "Deployment", "Evaluat
 #[derive(Debug, Default)]
 pub struct NomadTracker {
     pub(crate) streams: Streams,
+    pub(crate) checks: CheckHistories,
+    /// Whether the streams are open, or none is needed.
+    is_settled: bool,
     /// Whether the last comparison found older objects than the timeline has.
     suspects_restore: bool,
     /// The latest event when the lists were requested.
@@ -61,6 +66,7 @@ impl Tracker<Nomad> for NomadTracker {
     fn new(follower: &FollowerState<Nomad>, state: &StateView) -> NomadTracker {
         NomadTracker {
             streams: Streams::new(follower, state),
+            checks: CheckHistories::new(follower, state),
             ..NomadTracker::default()
         }
     }
@@ -71,7 +77,7 @@ impl Tracker<Nomad> for NomadTracker {
         update: StreamUpdate,
         now: Timestamp,
     ) -> Option<WatchState> {
-        match update {
+        let watch = match update {
             StreamUpdate::Opening(coverage, reply) => {
                 let _ = reply.send(self.streams.start_index(&coverage));
                 None
@@ -97,7 +103,27 @@ impl Tracker<Nomad> for NomadTracker {
                 self.streams.on_refused();
                 Some(WatchState::Settled)
             }
-        }
+            StreamUpdate::Checks(allocation, results) => {
+                self.checks.received.insert(allocation, results);
+                None
+            }
+            StreamUpdate::Variable(variable) => {
+                self.on_variable(follower, variable);
+                None
+            }
+            // Only a comparison knows whether the token could read it.
+            StreamUpdate::VariableMissing => {
+                follower.needs_comparison = true;
+                None
+            }
+        };
+        self.is_settled = watch.map_or(self.is_settled, |it| it != WatchState::Unsettled);
+        watch
+    }
+
+    fn on_tick(&mut self, follower: &mut FollowerState<Nomad>, state: &StateView, now: Timestamp) {
+        let index = self.streams.complete_index(follower);
+        self.checks.on_tick(follower, state, index, now);
     }
 
     fn advance(&self, progress: &mut Progress, position: &EventPosition) -> bool {
@@ -282,6 +308,25 @@ impl Tracker<Nomad> for NomadTracker {
 }
 
 impl NomadTracker {
+    /// Leaves the change to a comparison while events may be missing, because it can be the evidence of a gap.
+    fn on_variable(&self, follower: &mut FollowerState<Nomad>, variable: ListedVariable) {
+        let is_complete = self.is_settled && follower.cursor.gaps.is_empty();
+        let namespace = follower.scope.timeline_namespace(&variable.namespace);
+        let kind = ObjectKind::of(VARIABLE_TOPIC).filter(|_| is_complete);
+        match kind.map(|it| {
+            missed_change(
+                it,
+                namespace,
+                variable.path,
+                variable.modify_index,
+                &variable.json,
+            )
+        }) {
+            Some(Ok(change)) => follower.push(change),
+            _ => follower.needs_comparison = true,
+        }
+    }
+
     /// Reports that Nomad has lost changes. This also explains all suspected gaps.
     fn report_reset(&self, follower: &mut FollowerState<Nomad>, reason: GapReason, newest: u64) {
         let (from_index, from) = (self.streams.complete_index(follower), follower.cursor.time);

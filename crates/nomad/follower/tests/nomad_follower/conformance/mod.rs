@@ -100,6 +100,7 @@ async fn status_and_metrics_have_their_released_names() {
         "Name": "", "Region": null, "Follows": false, "Address": "", "OriginIndex": 0, "Recorded": 0, "Reconciled": 0,
         "Repeated": 0, "Refused": 0, "TooLarge": 0, "Unlisted": null, "UnlistedNamespaces": null, "Unstreamed": null,
         "StreamedNamespaces": null, "Gaps": 0, "Comparisons": 0, "StreamsEnded": 0, "Problem": null,
+        "UnreadChecks": 0,
     }]);
     assert_eq!(instances.name(), "Nomad");
     assert_eq!(json!(instances.status_section()), expected);
