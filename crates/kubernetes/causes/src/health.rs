@@ -1,57 +1,28 @@
 //! The symptoms in Pods, workloads, Nodes and Events.
 
-use std::borrow::Cow;
-
 use serde::Deserialize;
 use serde_json::Value;
 use tidings_cause_rules::{Health, ObjectId, Observation, Record, Sign, has_any};
 use tidings_encoding::{EventView, Timestamp};
+use tidings_kubernetes_kinds::{self as kinds, Role};
 
 use crate::kinds::{
-    AUTOSCALER, CLAIM, ENDPOINT_SLICE, EVENT, NODE, POD, RELEASES, SERVICE, is_workload, kind_of,
+    AUTOSCALER, CLAIM, ENDPOINT_SLICE, EVENT, NODE, POD, SERVICE, is_custom, kind_of, role_of,
 };
+use crate::status::{Header, Reference, Status, workload_among};
 
 const OUTPUT: &str = "KubeContainerOutput";
 
 /// The parts of a payload that concern health. Decoding only these is several times faster than decoding all.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-struct Payload<'a> {
-    #[serde(borrow)]
-    regarding: Option<Reference<'a>>,
-    #[serde(borrow)]
-    owners: Vec<Reference<'a>>,
+struct Payload {
+    regarding: Option<Reference>,
+    owners: Vec<Reference>,
     node_name: String,
     status: Status,
     lines: Vec<String>,
     object: Object,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Reference<'a> {
-    #[serde(borrow)]
-    topic: Cow<'a, str>,
-    #[serde(borrow)]
-    name: Cow<'a, str>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "PascalCase")]
-struct Status {
-    state: String,
-    message: String,
-    failures: Vec<Failure>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "PascalCase")]
-struct Failure {
-    r#type: String,
-    reason: String,
-    message: String,
-    output: Value,
-    exit_code: i64,
 }
 
 #[derive(Default, Deserialize)]
@@ -70,16 +41,15 @@ struct Metadata {
 
 /// The workload that an object belongs to, or the object itself.
 pub(crate) fn workload_of(record: &Record) -> ObjectId {
-    let payload: Payload<'_> = serde_json::from_str(&record.payload).unwrap_or_default();
-    payload.workload(record.id.clone())
+    workload_among(&Header::of(&record.payload).owners, record.id.clone())
 }
 
 pub(crate) fn selectors(id: &ObjectId) -> Vec<String> {
     match &*id.topic {
         NODE => vec![format!("{NODE}:{}", id.key)],
         topic
-            if is_workload(topic)
-                || RELEASES.contains(&topic)
+            if role_of(topic).is_workload()
+                || (is_custom(topic) && role_of(topic) != Role::Configuration)
                 || [SERVICE, CLAIM, AUTOSCALER].contains(&topic) =>
         {
             vec![format!(
@@ -93,10 +63,11 @@ pub(crate) fn selectors(id: &ObjectId) -> Vec<String> {
 }
 
 pub(crate) fn observe(event: &EventView<'_>) -> Option<Observation> {
-    let payload: Payload<'_> = serde_json::from_str(event.payload()).ok()?;
+    let payload: Payload = serde_json::from_str(event.payload()).ok()?;
     let (id, event_type) = (ObjectId::of(event), &*event.type_());
     let Status { state, message, .. } = &payload.status;
     let is_gone = matches!(event_type, "Deleted" | "Unselected");
+    let (role, meaning) = (role_of(&id.topic), payload.status.meaning(&id.topic));
     let sign = match (&*id.topic, &**state) {
         (POD, _) => return Some(payload.of_pod(id, event_type, event.time())),
         (EVENT, _) => return payload.of_event(&id, event_type),
@@ -118,31 +89,25 @@ pub(crate) fn observe(event: &EventView<'_>) -> Option<Observation> {
         }
         (SERVICE, _) => return None,
         _ if is_gone => None,
-        (NODE, "NotReady" | "Unknown" | "NetworkUnavailable") => Some(Sign::Down),
-        (NODE, "MemoryPressure" | "DiskPressure" | "PIDPressure") => Some(Sign::Evicted),
-        (CLAIM, "Lost") => Some(Sign::StorageFailure),
         (CLAIM, "Pending") => return Some(Observation::new(id, Health::Starting, "")),
-        (AUTOSCALER, "ScalingLimited") => Some(Sign::AtMaximum),
-        (topic, "NotReady" | "Degraded" | "SyncFailed" | "Missing" | "Failed")
-            if RELEASES.contains(&topic) =>
-        {
-            Some(Sign::ReleaseFailure)
-        }
         // A Deployment repeats what its ReplicaSets report.
-        ("KubeReplicaSet", _) if !payload.owners.is_empty() => return None,
-        ("KubeJob", "Failed") => {
-            return Some(Observation::new(
-                payload.workload(id),
-                Health::Failed(Sign::Crash),
-                "",
-            ));
+        _ if role == Role::Replicas && !payload.owners.is_empty() => return None,
+        _ if role == Role::Job => {
+            let failure = Observation::new(payload.workload(id), Health::Failed(Sign::Crash), "");
+            return meaning.sign.map(|_| failure);
         }
-        ("KubeJob", _) => return None,
-        (topic, "ReplicaFailure") if is_workload(topic) => Some(Sign::CreationRefused),
-        (topic, "Unavailable") if is_workload(topic) => Some(Sign::Unavailable),
-        (topic, "Failed") if is_workload(topic) => Some(Sign::RolloutStuck),
-        _ if event_type == "RolloutFailed" => Some(Sign::RolloutStuck),
-        _ => None,
+        // Its controller has not decided yet, as at each retry.
+        _ if matches!(role, Role::Resource | Role::Release)
+            && is_custom(&id.topic)
+            && matches!(
+                meaning.health,
+                Some(kinds::Health::Progressing | kinds::Health::Unknown)
+            ) =>
+        {
+            return Some(Observation::new(id, Health::Unknown, ""));
+        }
+        _ if event_type == "RolloutFailed" => meaning.sign.or(Some(Sign::RolloutStuck)),
+        _ => meaning.sign,
     };
     let text = if matches!(sign, Some(Sign::CreationRefused | Sign::ReleaseFailure)) {
         message
@@ -156,10 +121,9 @@ pub(crate) fn observe(event: &EventView<'_>) -> Option<Observation> {
     ))
 }
 
-impl Payload<'_> {
+impl Payload {
     fn workload(&self, own: ObjectId) -> ObjectId {
-        let top = self.owners.iter().rev().find(|it| is_workload(&it.topic));
-        top.map_or_else(|| own.clone(), |it| own.sibling(&it.topic, &it.name))
+        workload_among(&self.owners, own)
     }
 
     fn instance(&self, pod: ObjectId, health: Health) -> Observation {
@@ -176,6 +140,7 @@ impl Payload<'_> {
             state,
             message,
             failures,
+            ..
         } = &self.status;
         let latest = failures
             .iter()

@@ -1,6 +1,8 @@
 //! The topics of the kinds that the rules know.
 
 use tidings_cause_rules::{Json, ObjectId, World, cluster_of};
+pub(crate) use tidings_kubernetes_kinds::kind_of;
+use tidings_kubernetes_kinds::{Kinds, Role, group_of};
 
 pub(crate) const POD: &str = "KubePod";
 pub(crate) const EVENT: &str = "KubeEvent";
@@ -38,16 +40,7 @@ pub(crate) const DESTINATION_RULE: &str = "KubeDestinationRule.networking.istio.
 pub(crate) const GATEWAY_LABEL: &str = "gateway.networking.k8s.io/gateway-name";
 pub(crate) const CHAOS_GROUP: &str = ".chaos-mesh.org";
 
-/// The kinds whose Pods can serve requests.
-pub(crate) const SERVERS: [&str; 4] = [
-    "KubeDeployment",
-    "KubeStatefulSet",
-    "KubeDaemonSet",
-    "KubeRollout.argoproj.io",
-];
-const OTHER_WORKLOADS: [&str; 4] = ["KubeCronJob", "KubeJob", "KubeReplicaSet", POD];
 pub(crate) const ROUTES: [&str; 4] = [INGRESS, "KubeHTTPRoute", "KubeGRPCRoute", VIRTUAL_SERVICE];
-pub(crate) const RELEASES: [&str; 3] = [HELM_RELEASE, KUSTOMIZATION, APPLICATION];
 pub(crate) const CHAOS_KINDS: [&str; 10] = [
     "Schedule",
     "Workflow",
@@ -61,17 +54,26 @@ pub(crate) const CHAOS_KINDS: [&str; 10] = [
     "TimeChaos",
 ];
 
-pub(crate) fn is_workload(topic: &str) -> bool {
-    SERVERS.contains(&topic) || OTHER_WORKLOADS.contains(&topic)
+pub(crate) fn role_of(topic: &str) -> Role {
+    Kinds::built_in().of(topic).role
 }
 
-/// Such as `HelmRelease`.
-pub(crate) fn kind_of(topic: &str) -> &str {
-    topic
-        .trim_start_matches("Kube")
-        .split('.')
-        .next()
-        .unwrap_or_default()
+pub(crate) fn is_workload(topic: &str) -> bool {
+    role_of(topic).is_workload()
+}
+
+pub(crate) fn is_custom(topic: &str) -> bool {
+    group_of(topic).is_some()
+}
+
+/// The kinds whose Pods can serve requests.
+pub(crate) fn servers<'a>() -> impl Iterator<Item = &'a str> + Clone {
+    topics_with(Role::Server)
+}
+
+pub(crate) fn topics_with<'a>(role: Role) -> impl Iterator<Item = &'a str> + Clone {
+    let kinds: &'a Kinds = Kinds::built_in();
+    kinds.with_role(role)
 }
 
 /// Whether the follower of an object's cluster watches a topic in its namespace. `None` if there is no follower, or if

@@ -5,11 +5,12 @@ use std::rc::Rc;
 
 use serde_json::Value;
 use tidings_cause_rules::{Json, Name, NameKind, ObjectId, Place, Record, World, cluster_of};
+use tidings_kubernetes_kinds::Role;
 
 use crate::health::workload_of;
 use crate::kinds::{
-    AUTOSCALER, CLAIM, INGRESS, NODE, POD, QUOTA, RELEASES, ROUTES, SERVERS, SERVICE, is_watched,
-    kind_of,
+    AUTOSCALER, CLAIM, INGRESS, NODE, POD, QUOTA, ROUTES, SERVICE, is_watched, is_workload,
+    kind_of, servers, topics_with,
 };
 use crate::selector::has_all;
 use crate::spec::{containers, pod_labels, spec, template};
@@ -66,7 +67,7 @@ pub(crate) fn find(name: Name<'_>, world: &dyn World) -> Vec<ObjectId> {
         }
         NameKind::Label("hpa") => named(&[AUTOSCALER]),
         NameKind::Label(label) => {
-            let topics = SERVERS.into_iter().chain(RELEASES).chain([
+            let topics = servers().chain(topics_with(Role::Release)).chain([
                 "KubeCronJob",
                 AUTOSCALER,
                 CLAIM,
@@ -91,7 +92,7 @@ pub(crate) fn find(name: Name<'_>, world: &dyn World) -> Vec<ObjectId> {
                 ids
             };
             let ways: [&dyn Fn() -> Vec<ObjectId>; 4] = [
-                &|| named(&SERVERS),
+                &|| named(&Vec::from_iter(servers())),
                 &|| named(&[SERVICE]).iter().flat_map(behind).collect(),
                 &|| by_service_name(name, world),
                 &|| named(&["KubeCronJob"]),
@@ -103,11 +104,7 @@ pub(crate) fn find(name: Name<'_>, world: &dyn World) -> Vec<ObjectId> {
         }
         NameKind::Similar => {
             let similar = |topic| world.with_key(topic, name.place, &|key| name.resembles(key));
-            let mut found: Vec<_> = SERVERS
-                .into_iter()
-                .chain([SERVICE])
-                .flat_map(similar)
-                .collect();
+            let mut found: Vec<_> = servers().chain([SERVICE]).flat_map(similar).collect();
             found.sort_by_key(|it| it.key.len());
             match found.first() {
                 Some(it) => find(
@@ -118,7 +115,7 @@ pub(crate) fn find(name: Name<'_>, world: &dyn World) -> Vec<ObjectId> {
                     },
                     world,
                 ),
-                None => named(&RELEASES),
+                None => named(&Vec::from_iter(topics_with(Role::Release))),
             }
         }
         NameKind::Site => ROUTES
@@ -165,8 +162,7 @@ fn by_service_name(name: Name<'_>, world: &dyn World) -> Vec<ObjectId> {
             .iter()
             .any(|it| pod_labels(workload)[*it] == name.text)
     };
-    let ids = SERVERS
-        .iter()
+    let ids = servers()
         .flat_map(|it| world.containing(it, name.place, name.text).to_vec())
         .take(CANDIDATES_MAX);
     let workloads: Vec<_> = ids
@@ -222,8 +218,7 @@ pub(crate) fn service_of_host(
             .pop()
     };
     let workload = |it: &ObjectId| {
-        SERVERS
-            .iter()
+        servers()
             .find_map(|topic| existing(topic, it))
             .filter(|_| is_watched(SERVICE, it, world) != Some(true))
     };
@@ -254,20 +249,37 @@ pub(crate) fn selected_by(service: &Record, world: &dyn World) -> Vec<ObjectId> 
     };
     // Searching a large namespace for each Service would take most of a question's time. A canary has a similar name.
     let (place, name) = (Place::Namespace(&service.id.namespace), &service.id.key);
-    let similar = SERVERS
-        .iter()
+    let similar = servers()
         .flat_map(|it| world.with_key(it, place, &|key| key.starts_with(name)))
         .take(CANDIDATES_MAX);
     let selected: Vec<_> = similar
         .filter(|it| selector.members().next().is_some() && is_selected(it))
         .collect();
-    match selected.is_empty() {
-        true => candidates(selector, &service.id, world)
-            .into_iter()
-            .filter(is_selected)
-            .collect(),
-        false => selected,
+    if !selected.is_empty() {
+        return selected;
     }
+    let mut selected = candidates(selector, &service.id, world);
+    selected.retain(is_selected);
+    if selected.is_empty() {
+        selected.extend(operator_behind(selector, &service.id, world));
+    }
+    selected
+}
+
+/// The custom resource that creates the selected Pods itself, and so has no template.
+fn operator_behind(selector: &Value, service: &ObjectId, world: &dyn World) -> Option<ObjectId> {
+    let (name, value) = selector.members().max_by_key(|(_, it)| it.text().len())?;
+    let pods = world.containing(
+        POD,
+        Place::Namespace(&service.namespace),
+        &format!("\"{name}\":{value}"),
+    );
+    let mut pods = pods
+        .iter()
+        .take(CANDIDATES_MAX)
+        .filter_map(|it| world.current(it));
+    let pod = pods.find(|it| has_all(selector, pod_labels(it)))?;
+    Some(workload_of(&pod)).filter(|it| !is_workload(&it.topic))
 }
 
 /// The versions of the workloads that a selector matches at the time of the question.
@@ -301,11 +313,10 @@ fn candidates(selector: &Value, service: &ObjectId, world: &dyn World) -> Vec<Ob
         return Vec::new();
     };
     let place = Place::Namespace(&service.namespace);
-    let mut ids: Vec<_> = SERVERS
-        .iter()
+    let mut ids: Vec<_> = servers()
         .flat_map(|it| world.named(it, place, &service.key))
         .collect();
-    let others = SERVERS.iter().flat_map(|it| {
+    let others = servers().flat_map(|it| {
         world
             .containing(it, place, &format!("\"{name}\":{value}"))
             .to_vec()

@@ -1,12 +1,14 @@
 //! Connects the parts, and tells who made a change and what is not followed.
 
 use tidings_cause_rules::{
-    Change, Edge, Effect, Json, Name, ObjectId, Observation, Place, Sign, SourceRules, Use, Vital,
-    World, cluster_of, seconds_between,
+    Change, Edge, Effect, Json, Name, ObjectId, Observation, Place, Record, Sign, SourceRules, Use,
+    Vital, World, cluster_of, seconds_between,
 };
 use tidings_encoding::{EventView, Timestamp};
+use tidings_kubernetes_kinds::Role;
 
 use crate::kinds::{self, is_watched, kind_of};
+use crate::status::Header;
 use crate::{effects, health, names, relations, vitals};
 
 const AUDIT: &str = "KubeAudit";
@@ -49,8 +51,16 @@ impl SourceRules for KubernetesRules {
             Sign::Unavailable => Some("has no ready Pod"),
             Sign::CreationRefused => Some("cannot create Pods"),
             Sign::Evicted if id.topic == kinds::NODE => Some("is under pressure"),
+            Sign::ReleaseFailure if kinds::role_of(&id.topic) != Role::Release => {
+                Some("reports a failure")
+            }
+            Sign::Terminating => Some("has a Pod that does not terminate"),
             _ => None,
         }
+    }
+
+    fn traits(&self, node: &Record) -> Vec<String> {
+        vitals::traits(node)
     }
 
     fn find(&self, name: Name<'_>, world: &dyn World) -> Vec<ObjectId> {
@@ -67,6 +77,10 @@ impl SourceRules for KubernetesRules {
 
     fn vital(&self, event: &EventView<'_>, world: &dyn World) -> Option<Vital> {
         vitals::vital(event, world)
+    }
+
+    fn lingering(&self, world: &dyn World) -> Vec<Vital> {
+        vitals::lingering(world)
     }
 
     fn edges(&self, id: &ObjectId, world: &dyn World) -> Vec<Edge> {
@@ -88,6 +102,7 @@ impl SourceRules for KubernetesRules {
             relations::scheduling_edges(id, signs, onset, world),
             relations::guessed_calls(id, signs, onset, world),
             relations::released_by(id, world),
+            relations::owned_workloads(id, world),
         ]
         .concat()
     }
@@ -95,7 +110,7 @@ impl SourceRules for KubernetesRules {
     /// Unlike the rule `change`, these include objects that an operator owns, such as a Secret that it rotates.
     fn change_types(&self, topic: &str) -> Option<&'static [&'static str]> {
         match topic {
-            kinds::POD => Some(&["Created"]),
+            kinds::POD => Some(&["Created", "Deleted"]),
             _ => Some(&["Created", "Changed", "Scaled", "RolloutStarted", "Deleted"]),
         }
     }
@@ -156,7 +171,19 @@ impl SourceRules for KubernetesRules {
         let unwatched = CAUSING_KINDS
             .iter()
             .filter(|it| is_watched(it, id, world) == Some(false));
-        let names: Vec<_> = unwatched.map(|it| kind_of(it)).collect();
+        let owners = world
+            .current(id)
+            .map(|it| Header::of(&it.payload))
+            .unwrap_or_default();
+        let custom = owners
+            .custom_owners(id)
+            .chain(kinds::is_custom(&id.topic).then(|| id.clone()));
+        let custom = custom.filter(|it| is_watched(&it.topic, id, world) == Some(false));
+        let custom = custom.map(|it| it.topic.trim_start_matches("Kube").to_owned());
+        let names: Vec<_> = unwatched
+            .map(|it| kind_of(it).to_owned())
+            .chain(custom)
+            .collect();
         if !names.is_empty() {
             let remedy = "Add them to kubernetes.kinds, and let the account read them.";
             world.note_not_followed(format!(

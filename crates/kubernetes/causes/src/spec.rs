@@ -2,8 +2,10 @@
 
 use serde_json::Value;
 use tidings_cause_rules::{Address, Json, ObjectId, Record, find_addresses};
+use tidings_encoding::Timestamp;
+use tidings_kubernetes_kinds::Kinds;
 
-use crate::kinds::{ACCOUNT, CLAIM, CONFIG_MAP, POD, PRIORITY_CLASS, SECRET, SERVICE};
+use crate::kinds::{ACCOUNT, CLAIM, CONFIG_MAP, PRIORITY_CLASS, SECRET, SERVICE};
 
 /// An autoscaler writes as one of these.
 const AUTOSCALERS: [&str; 3] = ["kube-controller-manager", "keda", "k3s"];
@@ -36,11 +38,22 @@ pub(crate) fn spec(record: &Record) -> &Value {
 
 /// The metadata and the spec of a workload's Pods.
 pub(crate) fn template(record: &Record) -> &Value {
-    match spec(record).get("jobTemplate") {
-        _ if record.id.topic == POD => object(record),
-        Some(job) => &job["spec"]["template"],
-        None => &spec(record)["template"],
-    }
+    let path = &Kinds::built_in().of(&record.id.topic).pod_spec;
+    let steps = path[..path.len() - 1].iter();
+    steps.fold(object(record), |value, step| &value[step])
+}
+
+pub(crate) fn created(record: &Record) -> Option<Timestamp> {
+    let time = object(record)["metadata"]["creationTimestamp"].text();
+    time.parse().ok()
+}
+
+/// The condition of this type in the status of an object, or null.
+pub(crate) fn condition<'a>(object: &'a Value, name: &str) -> &'a Value {
+    let mut conditions = object["status"]["conditions"].items().iter();
+    conditions
+        .find(|it| it["type"] == name)
+        .unwrap_or(&Value::Null)
 }
 
 pub(crate) fn pod_labels(record: &Record) -> &Value {

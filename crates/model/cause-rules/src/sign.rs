@@ -29,7 +29,7 @@ pub enum Sign {
     OutOfMemory,
     /// A process cannot be started.
     StartFailure,
-    /// A deployment tool fails.
+    /// A deployment tool or an operator reports a failure.
     ReleaseFailure,
     /// An autoscaler is at its maximum.
     AtMaximum,
@@ -39,6 +39,8 @@ pub enum Sign {
     ProbeFailure,
     /// An instance does not become ready.
     NotReady,
+    /// An instance does not end, so it gets no successor.
+    Terminating,
     /// No instance is left.
     Unavailable,
     /// A rollout makes no progress.

@@ -6,7 +6,7 @@ use tidings_encoding::{EventView, Timestamp};
 
 use crate::edge::{Edge, Relation};
 use crate::effect::Effect;
-use crate::object::{Change, ObjectId};
+use crate::object::{Change, ObjectId, Record};
 use crate::sign::{Observation, Sign};
 use crate::vital::Vital;
 use crate::world::{Place, World};
@@ -93,6 +93,11 @@ pub trait SourceRules: Debug + Send + Sync {
         None
     }
 
+    /// What a node can have in common with others that fail, the most telling first: `in zone b`.
+    fn traits(&self, _node: &Record) -> Vec<String> {
+        Vec::new()
+    }
+
     /// The objects that a name means.
     fn find(&self, name: Name<'_>, world: &dyn World) -> Vec<ObjectId>;
 
@@ -110,6 +115,11 @@ pub trait SourceRules: Debug + Send + Sync {
     /// What an event means for incidents.
     fn vital(&self, event: &EventView<'_>, _world: &dyn World) -> Option<Vital> {
         self.observe(event).map(Vital::from)
+    }
+
+    /// The failures that no event reports, because they consist in nothing happening. Each has its entry.
+    fn lingering(&self, _world: &dyn World) -> Vec<Vital> {
+        Vec::new()
     }
 
     /// Selects the events that have a [`Vital`] of an object. A key that ends in `/*` is a prefix.

@@ -20,8 +20,14 @@ pub enum VitalState {
     Stumbles(Sign),
     /// A batch run has failed, and gets no further attempt.
     GaveUp(Sign),
-    /// All instances of the object work.
+    /// A failed batch run was deleted before anybody could see it.
+    Discarded,
+    /// All instances work whose slots begin with this one. They may fail again, as in a crash loop.
     Recovered,
+    /// The same, and their earlier failures say nothing about the next one.
+    Repaired,
+    /// Its shutdown is announced, so its failures do not count until it works again.
+    Retired,
     /// The object was stopped on purpose, so the failures of its shutdown do not count.
     Stopped,
     /// The event changes nothing, but can have last lines.
@@ -45,6 +51,16 @@ pub struct Vital {
     pub node: Option<ObjectId>,
     /// Its state.
     pub state: VitalState,
+    /// Whether its failure is unlikely to heal by itself, as with an image that does not exist.
+    pub is_urgent: bool,
+    /// Until when its failure is expected, as during an installation.
+    pub excused_until: Option<Timestamp>,
+    /// Whether it leaves its health checks unanswered, which can be the fault of its node.
+    pub is_unresponsive: bool,
+    /// The entry of the state that shows its failure. The failure is over when that entry is gone or healthy.
+    pub entry: Option<ObjectId>,
+    /// The reason of its failure in the words of its system, if its sign says too little.
+    pub message: String,
 }
 
 impl Vital {
@@ -58,6 +74,11 @@ impl Vital {
             start_seconds: None,
             node: None,
             state,
+            is_urgent: false,
+            excused_until: None,
+            is_unresponsive: false,
+            entry: None,
+            message: String::new(),
         }
     }
 }

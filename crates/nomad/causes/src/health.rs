@@ -7,11 +7,11 @@ use tidings_cause_rules::{Health, Json, ObjectId, Observation, Sign, has_any};
 use tidings_encoding::{EventView, fields_of, items_of, string_of};
 
 use crate::fields::Fields;
-use crate::job::{JOB, NODE};
+use crate::job::{ALLOCATION, CHECKS, JOB, NODE};
 
 pub(crate) fn selectors(id: &ObjectId) -> Vec<String> {
     match &*id.topic {
-        JOB => ["Allocation", "Evaluation", "Deployment", "TaskOutput"]
+        JOB => [ALLOCATION, CHECKS, "Evaluation", "Deployment", "TaskOutput"]
             .map(|it| format!("{it}:{}", id.key))
             .into(),
         NODE => vec![format!("{NODE}:{}", id.key)],
@@ -39,8 +39,21 @@ pub(crate) fn observe_object(
         ..Observation::new(job.clone(), health, text)
     };
     match (&*id.topic, &*object.text("Status")) {
-        ("Allocation", _) if is_deleted => Some(instance(Health::Ended, "")),
-        ("Allocation", _) => {
+        (ALLOCATION, _) if is_deleted => Some(instance(Health::Ended, "")),
+        (CHECKS, _) if is_deleted => None,
+        (CHECKS, _) => {
+            let checks = object.decode("Checks");
+            let outputs: Vec<_> = failing_checks(&checks)
+                .map(|it| it["Output"].text())
+                .collect();
+            let health = if outputs.is_empty() {
+                Health::Healthy
+            } else {
+                Health::Failing(Sign::ProbeFailure)
+            };
+            Some(instance(health, &outputs.join("\n")))
+        }
+        (ALLOCATION, _) => {
             let (health, text) = of_allocation(object);
             Some(instance(health, &text))
         }
@@ -81,6 +94,10 @@ pub(crate) fn observe_object(
     }
 }
 
+pub(crate) fn failing_checks(checks: &Value) -> impl Iterator<Item = &Value> {
+    checks.items().iter().filter(|it| it["Status"] == "failure")
+}
+
 fn why_unplaced(metrics: &Value) -> String {
     let names = |field: &str| {
         metrics[field]
@@ -104,7 +121,7 @@ fn why_unplaced(metrics: &Value) -> String {
 }
 
 /// The last failure of an allocation's task since its start, unless that task runs. Of several, the least.
-fn task_failure(allocation: &Fields<'_>) -> Option<(Sign, String)> {
+pub(crate) fn task_failure(allocation: &Fields<'_>) -> Option<(Sign, String)> {
     fn text_of<'a>(object: &'a str, name: &str) -> Cow<'a, str> {
         let field = fields_of(object).find(|(it, _)| it == name);
         field
@@ -124,9 +141,10 @@ fn task_failure(allocation: &Fields<'_>) -> Option<(Sign, String)> {
         let events: Vec<&str> = is_troubled.then(|| items_of(events).collect())?;
         let since_start =
             (events.into_iter().rev()).take_while(|it| text_of(it, "Type") != "Started");
-        since_start
-            .filter_map(|it| serde_json::from_str::<Value>(it).ok())
-            .find_map(|it| failure_of(&it))
+        let events: Vec<Value> = since_start
+            .filter_map(|it| serde_json::from_str(it).ok())
+            .collect();
+        (0..events.len()).find_map(|at| failure_of(&events[at], &events[at + 1..], &events[..at]))
     });
     failures.min()
 }
@@ -154,15 +172,27 @@ fn of_allocation(allocation: &Fields<'_>) -> (Health, String) {
     (health, text)
 }
 
-/// The failure that an event of a task reports.
-fn failure_of(event: &Value) -> Option<(Sign, String)> {
+/// The failure that an event of a task reports, given the task's other events since its start.
+fn failure_of(event: &Value, earlier: &[Value], later: &[Value]) -> Option<(Sign, String)> {
     let message = event["DisplayMessage"].text();
+    let was_told_to_end = || {
+        earlier
+            .iter()
+            .any(|it| matches!(it["Type"].text(), "Restart Signaled" | "Killing"))
+    };
+    // Nomad gives no reason for a restart that it has asked for.
+    let must_run = || {
+        later
+            .iter()
+            .any(|it| !it["RestartReason"].text().is_empty())
+    };
     let sign = match event["Type"].text() {
         "Terminated" if event["Details"]["oom_killed"] == "true" || message.contains("OOM") => {
             Sign::OutOfMemory
         }
+        "Terminated" if was_told_to_end() => return None,
         "Terminated" if matches!(event["ExitCode"].as_i64(), Some(126 | 127)) => Sign::StartFailure,
-        "Terminated" if event["ExitCode"] != 0 => Sign::Crash,
+        "Terminated" if event["ExitCode"] != 0 || must_run() => Sign::Crash,
         "Driver Failure" if has_any(message, &["pull", "manifest"]) => Sign::ImagePull,
         "Failed Artifact Download" => Sign::ImagePull,
         "Template" if message.contains("Missing") => Sign::MissingReference,

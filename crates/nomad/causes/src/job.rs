@@ -1,9 +1,11 @@
 //! What a version of a job provides and needs.
 
 use serde_json::Value;
-use tidings_cause_rules::{Address, Json, Record, find_addresses};
+use tidings_cause_rules::{Address, Json, ObjectId, Record, find_addresses};
 
 pub(crate) const JOB: &str = "Job";
+pub(crate) const ALLOCATION: &str = "Allocation";
+pub(crate) const CHECKS: &str = "AllocationChecks";
 pub(crate) const NODE: &str = "Node";
 pub(crate) const VARIABLE: &str = "Variable";
 pub(crate) const HOST_VOLUME: &str = "HostVolume";
@@ -13,6 +15,16 @@ pub(crate) const CSI_VOLUME: &str = "CSIVolume";
 const DEPENDS_ON: &str = "tidings_depends_on";
 /// The functions of templates that look up a service.
 const SERVICE_FUNCTIONS: [&str; 3] = ["nomadService", "service", "connect"];
+
+/// What Nomad appends to the ID of a job for each of its runs.
+const RUN_MARKS: [&str; 2] = ["/periodic-", "/dispatch-"];
+
+/// For a run of a periodic or parameterized job, that job.
+pub(crate) fn parent_of(mut id: ObjectId) -> ObjectId {
+    let mark = RUN_MARKS.iter().find_map(|it| id.key.find(it));
+    id.key.truncate(mark.unwrap_or(id.key.len()));
+    id
+}
 
 pub(crate) fn job(record: &Record) -> &Value {
     &record.json()["Job"]

@@ -1,21 +1,22 @@
 //! Connects the parts.
 
 use tidings_cause_rules::{
-    Change, Edge, Effect, Json, Name, ObjectId, Observation, Place, Sign, SourceRules, Use, Vital,
-    World,
+    Change, Edge, Effect, Json, Name, ObjectId, Observation, Place, Record, Sign, SourceRules, Use,
+    Vital, World,
 };
 use tidings_encoding::{EventView, Timestamp};
 
-use crate::job::{CSI_VOLUME, HOST_VOLUME, JOB, NODE, VARIABLE, service_names};
+use crate::job::{ALLOCATION, CHECKS, CSI_VOLUME, HOST_VOLUME, JOB, NODE, VARIABLE, service_names};
 use crate::{effects, health, relations, vitals};
 
-const TOPICS: [&str; 12] = [
+const TOPICS: [&str; 13] = [
     JOB,
     NODE,
     VARIABLE,
     HOST_VOLUME,
     CSI_VOLUME,
-    "Allocation",
+    ALLOCATION,
+    CHECKS,
     "Evaluation",
     "Deployment",
     "Service",
@@ -58,6 +59,19 @@ impl SourceRules for NomadRules {
             name.filter(|it| !it.is_empty())
                 .unwrap_or_else(|| id.key.clone()),
         )
+    }
+
+    fn traits(&self, node: &Record) -> Vec<String> {
+        let traits = [
+            ("in datacenter", "Datacenter"),
+            ("in node pool", "NodePool"),
+            ("of class", "NodeClass"),
+        ];
+        let values = traits.map(|(words, field)| (words, node.json()[NODE][field].text()));
+        let known = values.into_iter().filter(|(_, value)| !value.is_empty());
+        known
+            .map(|(words, value)| format!("{words} {value}"))
+            .collect()
     }
 
     fn find(&self, name: Name<'_>, world: &dyn World) -> Vec<ObjectId> {

@@ -7,7 +7,7 @@ use tidings_api_types::history::ObjectName;
 use tidings_api_types::incidents::EndingChange;
 use tidings_cause_rules::{Change, ChangeKind, ObjectId, Place, Record, Sign, Vital, World, after};
 use tidings_encoding::{EventView, Severity, Timestamp};
-use tidings_history::{Explainer, MomentError};
+use tidings_history::{Explainer, MomentError, StoredEvent};
 
 use crate::reading::naming::objects_of;
 use crate::reading::{MINUTE, Reader, Scan, Sources};
@@ -20,6 +20,8 @@ const MEND_TIME: i64 = 10 * MINUTE;
 const ROLLBACK_TIME: i64 = 60 * MINUTE;
 /// Events of an application's object that are read.
 const EVENTS_MAX: usize = 50;
+/// Working nodes that are compared with those that are down.
+const OTHER_NODES_MAX: usize = 200;
 
 /// Reads the timeline at one moment, as far as the explainer's caller may. It caches its answers, and all calls block.
 pub struct Examiner<'a> {
@@ -64,6 +66,38 @@ impl<'a> Examiner<'a> {
         self.reader
             .source_of(&event.topic())?
             .vital(event, &self.reader)
+    }
+
+    /// The failures of all sources that no event reports.
+    pub fn lingering(&self) -> Vec<Vital> {
+        let sources = self.reader.sources.iter();
+        sources.flat_map(|it| it.lingering(&self.reader)).collect()
+    }
+
+    /// The event that has written an entry of the state.
+    pub fn current_event(&self, id: &ObjectId) -> Option<StoredEvent> {
+        self.reader.current_event(id)
+    }
+
+    /// Such as "50 of 500 nodes are down, all in zone b". The nodes are of one cluster.
+    pub fn outage_of_nodes(&self, nodes: &[ObjectId]) -> Option<String> {
+        let (first, reader) = (nodes.first()?, &self.reader);
+        let source = reader.source_of(&first.topic)?;
+        let traits = |node: &ObjectId| reader.current(node).map(|it| source.traits(&it));
+        let all = reader.containing(&first.topic, Place::Namespace(&first.namespace), "");
+        let failed: Vec<_> = nodes.iter().filter_map(traits).collect();
+        let others = all
+            .iter()
+            .filter(|it| !nodes.contains(it))
+            .take(OTHER_NODES_MAX);
+        let others: Vec<_> = others.filter_map(traits).collect();
+        let is_common =
+            |name: &String, nodes: &[Vec<String>]| nodes.iter().all(|it| it.contains(name));
+        let mut shared = failed.first().into_iter().flatten();
+        let shared = shared.find(|it| is_common(it, &failed) && !is_common(it, &others));
+        let shared = shared.map(|it| format!(", all {it}")).unwrap_or_default();
+        let total = all.len().max(nodes.len());
+        Some(format!("{} of {total} nodes are down{shared}", nodes.len()))
     }
 
     /// Selects the events that have a [`Vital`] of an object. A key that ends in `/*` is a prefix.

@@ -43,6 +43,7 @@ pub(crate) fn predicate(sign: Sign) -> &'static str {
         Sign::Crash => "crashes",
         Sign::ProbeFailure => "fails its health checks",
         Sign::NotReady => "is not ready",
+        Sign::Terminating => "has an instance that does not end",
         Sign::Unavailable => "has no ready instance",
         Sign::RolloutStuck => "is stuck in a rollout",
         Sign::Latency => "is slow",

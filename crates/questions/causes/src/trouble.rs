@@ -10,8 +10,12 @@ use crate::reading::health::{EventName, Seen};
 
 /// An instance that is not ready for longer has a symptom. Shorter failures of its health checks are part of a start.
 const START_TIME: i64 = 2 * MINUTE;
+/// An instance has started well if it then works for this time, and for as long as its start has taken.
+const STABLE_TIME: i64 = 20;
 /// Failures of one kind with shorter pauses are one trouble. Back-offs last up to five minutes.
 const PAUSE_MAX: i64 = 15 * MINUTE;
+/// An object that has had no failing instance for this time is repaired.
+const REPAIR_TIME: i64 = MINUTE;
 /// Failures of different kinds that begin within this time are one trouble.
 const TOGETHER_TIME: i64 = 3 * MINUTE;
 /// A trouble that ended longer before the question is over. An alert can be 15 minutes late.
@@ -109,7 +113,7 @@ impl Condition {
         spells.sort_by_key(|it| (it.sign, it.first));
         let of_signs = spells.chunk_by(|one, other| one.sign == other.sign);
         let mut episodes: Vec<_> = of_signs
-            .filter_map(|it| last_episode(object, it, now))
+            .filter_map(|it| last_episode(object, it, &instances, now))
             .collect();
         episodes.sort_by_key(|it| it.onset);
         let mut troubles = group(episodes);
@@ -179,6 +183,7 @@ fn follow<'a>(
             }),
         }
     }
+    forget_healed_start(&mut spells, instance.started, now);
     let lasts = |it: &Spell<'_>| {
         seconds_between(it.first.time, it.end.min(now).max(it.first.time)) >= START_TIME
     };
@@ -215,8 +220,62 @@ fn follow<'a>(
     (instance, spells)
 }
 
+/// Removes the failures of an instance's start, if it has worked afterwards. Most starts have a refused probe, and clients
+/// crash until their database is there.
+fn forget_healed_start(spells: &mut Vec<Spell<'_>>, started: Option<Timestamp>, now: Timestamp) {
+    let Some(started) = started else { return };
+    let mut end = started;
+    for (at, spell) in spells.iter().enumerate() {
+        let needed = seconds_between(started, end);
+        if at > 0 && seconds_between(end, spell.first.time) >= STABLE_TIME.max(needed) {
+            spells.drain(..at);
+            return;
+        }
+        if !spell.is_healed || spell.is_asked || spell.first.time > after(started, START_TIME) {
+            return;
+        }
+        end = end.max(spell.end);
+    }
+    if end != Timestamp::MAX
+        && seconds_between(end, now) >= STABLE_TIME.max(seconds_between(started, end))
+    {
+        spells.clear();
+    }
+}
+
+/// Whether the instances of earlier spells were removed well before that of the next one was created, while another
+/// instance worked. That is a rollback, and then a further release. `instances` is sorted by name.
+fn was_repaired(earlier: &[Spell<'_>], next: &Spell<'_>, instances: &[Instance]) -> bool {
+    let instance = |spell: &Spell<'_>| {
+        let at = instances.binary_search_by(|it| it.name.as_str().cmp(spell.instance));
+        instances.get(at.ok()?)
+    };
+    let Some(repaired) = instance(next)
+        .and_then(|it| it.started)
+        .map(|it| after(it, -REPAIR_TIME))
+    else {
+        return false;
+    };
+    let is_removed = |spell| {
+        instance(spell)
+            .and_then(|it| it.ended)
+            .is_some_and(|it| it <= repaired)
+    };
+    let works = |it: &Instance| {
+        it.first_healthy.is_some()
+            && it.first_failure.is_none()
+            && it.ended.is_none_or(|it| it > repaired)
+    };
+    !earlier.is_empty() && earlier.iter().rev().all(is_removed) && instances.iter().any(works)
+}
+
 /// The latest run of spells of one sign, unless it is over.
-fn last_episode(object: &ObjectId, spells: &[Spell<'_>], now: Timestamp) -> Option<Trouble> {
+fn last_episode(
+    object: &ObjectId,
+    spells: &[Spell<'_>],
+    instances: &[Instance],
+    now: Timestamp,
+) -> Option<Trouble> {
     let (mut start, mut end, mut earlier) = (0, spells.first()?.end, None);
     for (at, spell) in spells.iter().enumerate() {
         // A single failure that has healed is not the start of a later one.
@@ -227,6 +286,8 @@ fn last_episode(object: &ObjectId, spells: &[Spell<'_>], now: Timestamp) -> Opti
         });
         if spell.first.time > after(end, if was_single { TOGETHER_TIME } else { PAUSE_MAX }) {
             (start, earlier) = (at, if was_single { earlier } else { Some(end) });
+        } else if was_repaired(&spells[start..at], spell, instances) {
+            start = at;
         }
         end = end.max(spell.end);
     }

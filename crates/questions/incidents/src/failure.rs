@@ -59,10 +59,14 @@ pub(crate) struct Failure {
     pub(crate) ended: Option<Timestamp>,
     /// The event whose causes count.
     pub(crate) event: EventRef,
-    /// The sentence of an alert or of a stored object; otherwise empty.
+    /// The sentence of an alert or of a stored object; otherwise the words of the failing system, or empty.
     pub(crate) message: String,
     /// The nodes of the failing instances.
     pub(crate) nodes: Vec<ObjectId>,
+    /// Whether it is the failure of a whole node.
+    pub(crate) is_of_node: bool,
+    /// Whether its instances leave their health checks unanswered.
+    pub(crate) is_unresponsive: bool,
     /// Whether it matters only as a part of its node's incident.
     pub(crate) is_minor: bool,
     pub(crate) lines: Option<Lines>,
@@ -80,8 +84,24 @@ impl Failure {
             event,
             message: String::new(),
             nodes: Vec::new(),
+            is_of_node: false,
+            is_unresponsive: false,
             is_minor: false,
             lines: None,
+        }
+    }
+
+    /// The topic, namespace and key of its object or alert.
+    pub(crate) fn id(&self) -> &ObjectId {
+        let (Subject::Object(id) | Subject::Alert(id)) = &self.subject;
+        id
+    }
+
+    /// The only node of its instances, if they do not respond.
+    pub(crate) fn suspected_node(&self) -> Option<&ObjectId> {
+        match &self.nodes[..] {
+            [node] if self.is_unresponsive => Some(node),
+            _ => None,
         }
     }
 

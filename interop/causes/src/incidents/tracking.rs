@@ -20,6 +20,8 @@ const STEP: Micros = 5 * SECOND;
 /// Some stories have an alert that fires for half a day. To save time, steps are rare while no message arrives.
 const QUIET_AFTER: Micros = 600 * SECOND;
 const QUIET_STEP: Micros = 60 * SECOND;
+/// So long after the last message, an idle tracker still takes those rare steps: it finds failures without events in them.
+const IDLE_AFTER: Micros = 1_200 * SECOND;
 /// How often the follower of Kubernetes saves its position.
 const CURSOR_INTERVAL: Micros = 60 * SECOND;
 
@@ -54,6 +56,7 @@ pub struct Leader<'a> {
     next_step: Micros,
     next_cursor: Micros,
     last_message: Micros,
+    last_step: Micros,
     /// Whether a warning or an error has arrived since the last step.
     has_news: bool,
     pub tracked: Tracked,
@@ -94,6 +97,7 @@ impl<'a> Leader<'a> {
             next_step: start + 1,
             next_cursor: start,
             last_message: start,
+            last_step: start,
             has_news: true,
             tracked: Tracked::default(),
         }
@@ -149,9 +153,16 @@ impl<'a> Leader<'a> {
         while self.next_step <= end {
             let now = self.next_step;
             if !std::mem::take(&mut self.has_news) && self.tracker.is_idle() {
-                self.next_step = step_after(end);
-                break;
+                let due = self.last_step + QUIET_STEP;
+                if now - self.last_message >= IDLE_AFTER || due > end {
+                    self.next_step = step_after(end);
+                    break;
+                } else if due > now {
+                    self.next_step = due;
+                    continue;
+                }
             }
+            self.last_step = now;
             self.step(Timestamp::from_unix_micros(now))?;
             self.next_step = match now - self.last_message < QUIET_AFTER {
                 true => step_after(now),

@@ -2,6 +2,10 @@
 //! often the right event comes first.
 
 mod kubernetes;
+mod kubernetes_failures;
+mod kubernetes_objects;
+mod kubernetes_routine;
+mod nomad;
 mod other_sources;
 mod script;
 mod tracker;

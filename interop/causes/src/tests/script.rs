@@ -6,6 +6,7 @@ use tidings_causes::Diagnosis;
 use tidings_encoding::Timestamp;
 use tidings_faults::{Incident, Input, Message};
 
+use crate::incidents::track;
 use crate::replay::Replay;
 
 /// 2026-05-05, at midnight.
@@ -47,7 +48,7 @@ impl Script {
     }
 
     pub fn put(&mut self, mut object: Value) -> &mut Script {
-        if object["kind"] == "Pod" {
+        if object["kind"] == "Pod" && object["metadata"]["creationTimestamp"].is_null() {
             object["metadata"]["creationTimestamp"] = json!(self.now());
         }
         self.send(Input::Kubernetes {
@@ -96,6 +97,29 @@ impl Script {
             ..Incident::default()
         })
         .unwrap()
+    }
+
+    /// The last version of each incident that the tracker has written until a minute.
+    pub fn incidents_at(&self, end: i64) -> Vec<tidings_api_types::incidents::Incident> {
+        let incidents = track(&self.replay(), minute(end)).unwrap().incidents;
+        incidents
+            .into_values()
+            .filter_map(|mut it| Some(it.pop()?.incident))
+            .collect()
+    }
+
+    /// The titles of those incidents. That of an ended one says so.
+    pub fn titles_at(&self, end: i64) -> Vec<String> {
+        let incidents = self.incidents_at(end).into_iter();
+        incidents
+            .map(|it| {
+                if it.is_open() {
+                    it.title
+                } else {
+                    format!("ended: {}", it.title)
+                }
+            })
+            .collect()
     }
 
     pub fn answer(&self) -> Diagnosis {

@@ -3,51 +3,35 @@
 mod cluster;
 mod configuration;
 mod container;
+mod custom;
 mod network_policy;
 mod peer;
 mod subject;
 mod traffic;
 mod workload;
 
-use tidings_cause_rules::{
-    Aspect, Change, ChangeKind, Effect, Field, Json, Relation, Risk, Use, World,
-};
+use tidings_cause_rules::{Aspect, Change, Effect, Relation, Risk, Use, World};
+use tidings_kubernetes_kinds::Role;
 
 use self::subject::Subject;
 use crate::kinds::{
-    self, ACCOUNT, AUTOSCALER, CHAOS_GROUP, CLAIM, CONFIG_MAP, NETWORK_POLICY, RELEASES, ROUTES,
-    SECRET, SERVICE, is_workload,
+    self, ACCOUNT, AUTOSCALER, CHAOS_GROUP, CLAIM, CONFIG_MAP, NETWORK_POLICY, ROUTES, SECRET,
+    SERVICE, is_custom, is_workload, role_of,
 };
 
 pub(crate) fn effects(change: &Change, used: Option<Use<'_>>, world: &dyn World) -> Vec<Effect> {
-    let payload = change.record.json();
-    let mut fields = change.fields.clone();
-    if change.kind == ChangeKind::Edited && change.before.is_none() {
-        fields.extend(
-            payload["ChangedPaths"]
-                .items()
-                .iter()
-                .map(|it| Field::without_old(it.text(), payload)),
-        );
-    }
-    fields.retain(|it| it.steps.len() > 1 && it.steps[0] == "Object");
-    fields.iter_mut().for_each(|it| drop(it.steps.remove(0)));
-    let subject = &Subject {
-        change,
-        fields,
-        used,
-        world,
-    };
+    let subject = &Subject::new(change, used, world);
     match &*change.record.id.topic {
         topic if is_workload(topic) && used.is_some_and(|it| it.relation == Relation::Peer) => {
             peer::effects(subject)
         }
+        topic if is_workload(topic) && custom::is_operators(change, world) => Vec::new(),
         topic if is_workload(topic) => workload::effects(subject),
         topic if ROUTES.contains(&topic) => traffic::route(subject),
-        topic if RELEASES.contains(&topic) && subject.has_changed_its_user() => {
+        topic if role_of(topic) == Role::Release && subject.change_of_user().is_some() => {
             subject.of_spec(Aspect::Release, Risk::Usual)
         }
-        topic if RELEASES.contains(&topic) => subject.of_spec(Aspect::Release, Risk::Risky),
+        topic if role_of(topic) == Role::Release => subject.of_spec(Aspect::Release, Risk::Risky),
         topic if topic.ends_with(CHAOS_GROUP) => traffic::experiment(subject),
         CONFIG_MAP | SECRET => configuration::data(subject),
         ACCOUNT | CLAIM | kinds::VOLUME | kinds::STORAGE_CLASS => {
@@ -66,6 +50,7 @@ pub(crate) fn effects(change: &Change, used: Option<Use<'_>>, world: &dyn World)
         kinds::NAMESPACE => cluster::namespace(subject),
         kinds::NODE => cluster::node(subject),
         kinds::PRIORITY_CLASS => cluster::priority_class(subject),
+        topic if is_custom(topic) && role_of(topic) == Role::Resource => custom::effects(subject),
         _ => subject.of_spec(Aspect::Setting, Risk::Usual),
     }
 }

@@ -11,7 +11,7 @@ use tidings_cause_rules::{
 };
 
 use super::subject::Subject;
-use crate::kinds::{CONFIG_MAP, NETWORK_POLICY, SERVERS, SERVICE};
+use crate::kinds::{CONFIG_MAP, NETWORK_POLICY, SERVICE, servers};
 use crate::names::selected_now;
 use crate::relations::{calls_of, entrances, namespace_labels};
 use crate::selector::selects;
@@ -220,11 +220,7 @@ fn calls_to(callee: &Rc<Record>, world: &dyn World) -> Vec<Call> {
     let mut callers = Vec::new();
     for service in entrances(&callee.id, world) {
         let host = format!("\"Host\":\"{}", service.to.key);
-        callers.extend(
-            SERVERS
-                .iter()
-                .flat_map(|it| world.containing(it, cluster, &host).to_vec()),
-        );
+        callers.extend(servers().flat_map(|it| world.containing(it, cluster, &host).to_vec()));
         for file in world
             .containing(CONFIG_MAP, cluster, &host)
             .iter()
@@ -234,11 +230,7 @@ fn calls_to(callee: &Rc<Record>, world: &dyn World) -> Vec<Call> {
                 Place::Namespace(&file.namespace),
                 format!("\"{}\"", file.key),
             );
-            callers.extend(
-                SERVERS
-                    .iter()
-                    .flat_map(|it| world.containing(it, place, &name).to_vec()),
-            );
+            callers.extend(servers().flat_map(|it| world.containing(it, place, &name).to_vec()));
         }
     }
     callers.sort();

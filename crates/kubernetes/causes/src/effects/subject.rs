@@ -16,18 +16,42 @@ pub(super) struct Subject<'a> {
     pub(super) world: &'a dyn World,
 }
 
-impl Subject<'_> {
+/// Whether a tool or an operator can have made the later change because of the earlier one.
+pub(super) fn is_passed_on(earlier: &Change, later: &Change) -> bool {
+    (0..RELEASE_TIME).contains(&seconds_between(earlier.record.time, later.record.time))
+}
+
+impl<'a> Subject<'a> {
+    pub(super) fn new(
+        change: &'a Change,
+        used: Option<Use<'a>>,
+        world: &'a dyn World,
+    ) -> Subject<'a> {
+        let payload = change.record.json();
+        let mut fields = change.fields.clone();
+        if change.kind == ChangeKind::Edited && change.before.is_none() {
+            let paths = payload["ChangedPaths"].items().iter();
+            fields.extend(paths.map(|it| Field::without_old(it.text(), payload)));
+        }
+        fields.retain(|it| it.steps.len() > 1 && it.steps[0] == "Object");
+        fields.iter_mut().for_each(|it| drop(it.steps.remove(0)));
+        Subject {
+            change,
+            fields,
+            used,
+            world,
+        }
+    }
+
     pub(super) fn kind(&self) -> ChangeKind {
         self.change.kind
     }
 
-    /// Whether the user has a change just after this one, which then says more exactly what has happened to it.
-    pub(super) fn has_changed_its_user(&self) -> bool {
-        let follows = |it: &Change| {
-            (0..RELEASE_TIME).contains(&seconds_between(self.change.record.time, it.record.time))
-        };
-        self.used
-            .is_some_and(|it| self.world.history(it.user).changes.iter().any(follows))
+    /// The user's change just after this one, which says more exactly what has happened to the user.
+    pub(super) fn change_of_user(&self) -> Option<Change> {
+        let history = self.world.history(self.used?.user);
+        let mut changes = history.changes.iter();
+        changes.find(|it| is_passed_on(self.change, it)).cloned()
     }
 
     /// The changed values outside of the metadata.

@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 use tidings_cause_rules::{Aspect, ChangeKind, Delay, Effect, Field, Json, Place, Risk};
+use tidings_kubernetes_kinds::Kinds;
 
 use super::container::of_container;
 use super::subject::Subject;
@@ -9,12 +10,14 @@ use super::traffic::check_addresses;
 use crate::kinds::{SERVICE, is_missing, kind_of};
 use crate::relations::calls_of;
 use crate::selector::has_all;
-use crate::spec::{is_automatic, pod_labels, references, spec};
+use crate::spec::{containers, is_automatic, pod_labels, references, spec};
 
 pub(super) fn effects(subject: &Subject<'_>) -> Vec<Effect> {
     let mut effects = match subject.kind() {
         ChangeKind::Deleted => return vec![subject.whole(Aspect::Capacity, Risk::Breaking)],
-        ChangeKind::Created => Effect::of_new_workload("created"),
+        ChangeKind::Created => Some(of_replacement(subject))
+            .filter(|it| !it.is_empty())
+            .unwrap_or_else(|| Effect::of_new_workload("created")),
         ChangeKind::Edited => subject
             .fields
             .iter()
@@ -24,6 +27,40 @@ pub(super) fn effects(subject: &Subject<'_>) -> Vec<Effect> {
     check_references(subject, &mut effects);
     check_addresses(subject, &subject.change.record.id, &mut effects);
     effects
+}
+
+/// A static Pod or a Job cannot be edited, so it is deleted and created again. This compares their containers.
+fn of_replacement(subject: &Subject<'_>) -> Vec<Effect> {
+    let (record, history) = (
+        &subject.change.record,
+        subject.world.history(&subject.change.record.id),
+    );
+    let mut earlier = history
+        .changes
+        .iter()
+        .filter(|it| it.record.index < record.index);
+    let Some(deleted) = earlier.rfind(|it| it.kind == ChangeKind::Deleted) else {
+        return Vec::new();
+    };
+    let pod_spec = Kinds::built_in().of(&record.id.topic).pod_spec.join(".");
+    let mut effects = Vec::new();
+    for (old, new) in containers(&deleted.record).zip(containers(record)) {
+        for name in ["image", "command", "args"]
+            .into_iter()
+            .filter(|it| old[it] != new[it])
+        {
+            let path = format!(
+                "Object.{pod_spec}.containers[{}].{name}",
+                new["name"].text()
+            );
+            let field = Field::new(&path, old[name].clone(), new[name].clone());
+            effects.extend(of_container(&[name], &field, subject));
+        }
+    }
+    effects
+        .into_iter()
+        .map(|it| it.delayed(Delay::Rollout))
+        .collect()
 }
 
 fn of_field(field: &Field, subject: &Subject<'_>) -> Vec<Effect> {

@@ -3,6 +3,7 @@
 //! An object that has no symptoms of its own, such as a quota, matters only if it has changed. So the rules look for
 //! those among the day's changes, which are few, and not in the whole state.
 
+mod custom;
 mod policies;
 mod scheduling;
 mod traffic;
@@ -13,6 +14,7 @@ use tidings_cause_rules::{
     Edge, Json, ObjectId, Place, Record, Relation, World, cluster_of, edges_over_time,
 };
 
+pub(crate) use custom::owned_workloads;
 pub(crate) use policies::namespace_labels;
 pub(crate) use scheduling::scheduling_edges;
 pub(crate) use traffic::{entrances, guessed_calls};
@@ -20,7 +22,7 @@ pub(crate) use workload::{CLUSTER_DNS, calls_of, released_by};
 
 use crate::kinds::{
     ACCOUNT, AUTOSCALER, BINDING, CLAIM, CLUSTER_BINDING, CLUSTER_ROLE, CONFIG_MAP, HELM_RELEASE,
-    ROLE, ROUTES, SECRET, SERVICE, STORAGE_CLASS, VOLUME, is_workload,
+    ROLE, ROUTES, SECRET, SERVICE, STORAGE_CLASS, VOLUME, is_custom, is_workload,
 };
 use crate::spec::{object, scale_target, spec};
 use versions::edge_while;
@@ -61,6 +63,7 @@ pub(crate) fn edges(id: &ObjectId, world: &dyn World) -> Vec<Edge> {
                 .filter_map(refers)
                 .collect()
         }),
+        // Earlier versions of tidings stored no references of a release.
         HELM_RELEASE => over_time(&|it| {
             let topic = |kind: &str| if kind == "Secret" { SECRET } else { CONFIG_MAP };
             let values = spec(it)["valuesFrom"].items().iter();
@@ -68,6 +71,7 @@ pub(crate) fn edges(id: &ObjectId, world: &dyn World) -> Vec<Edge> {
                 .filter_map(|it| refers(id.sibling(topic(it["kind"].text()), it["name"].text())))
                 .collect()
         }),
+        topic if is_custom(topic) => custom::edges(id, world),
         _ => Vec::new(),
     }
 }

@@ -9,7 +9,7 @@ use tidings_cause_rules::{
 use tidings_encoding::Timestamp;
 
 use super::versions::edge_while;
-use crate::kinds::{NODE, PRIORITY_CLASS, SERVERS};
+use crate::kinds::{NODE, PRIORITY_CLASS, servers};
 use crate::selector::can_run_on;
 use crate::spec::{containers, is_automatic, object, template};
 
@@ -72,7 +72,7 @@ pub(crate) fn scheduling_edges(
         .filter_map(|it| it["hostPort"].as_u64());
     let mut peers = Vec::new();
     for port in host_ports {
-        peers.extend(SERVERS.iter().flat_map(|it| {
+        peers.extend(servers().flat_map(|it| {
             world
                 .containing(it, everywhere, &format!("\"hostPort\":{port}"))
                 .to_vec()
@@ -90,7 +90,7 @@ pub(crate) fn scheduling_edges(
                 .iter()
                 .any(|it| can_run_on(&template(peer)["spec"], object(it)))
     };
-    let changes = SERVERS.into_iter().chain(["KubeJob"]).flat_map(|it| {
+    let changes = servers().chain(["KubeJob"]).flat_map(|it| {
         world
             .changes_since(it, everywhere, after(onset, -PEER_TIME))
             .to_vec()

@@ -10,7 +10,7 @@ use super::versions::edge_while;
 use super::workload::calls_of;
 use crate::kinds::{
     AUTHORIZATION_POLICY, DESTINATION_RULE, ENDPOINT_SLICE, GATEWAY, GATEWAY_LABEL, NETWORK_POLICY,
-    ROUTES, SECRET, SERVERS, SERVICE, VIRTUAL_SERVICE, is_workload,
+    ROUTES, SECRET, SERVICE, VIRTUAL_SERVICE, is_workload, servers,
 };
 use crate::names::{selected_by, service_names, service_of_host};
 use crate::selector::{has_all, selects};
@@ -281,8 +281,7 @@ fn controllers_of(id: &ObjectId, world: &dyn World) -> Vec<Edge> {
     let is_controller = |key: &str| {
         !class.is_empty() && key.contains(class) && (key.contains("ingress") || key == class)
     };
-    let mut proxies: Vec<_> = SERVERS
-        .iter()
+    let mut proxies: Vec<_> = servers()
         .flat_map(|it| world.with_key(it, cluster, &is_controller))
         .collect();
     for parent in spec(&route)["parentRefs"].items() {
@@ -290,7 +289,7 @@ fn controllers_of(id: &ObjectId, world: &dyn World) -> Vec<Edge> {
             id.other_namespace(parent["namespace"].text()),
             format!("\"{GATEWAY_LABEL}\":{}", parent["name"]),
         );
-        proxies.extend(SERVERS.iter().flat_map(|it| {
+        proxies.extend(servers().flat_map(|it| {
             world
                 .containing(it, Place::Namespace(&namespace), &label)
                 .to_vec()

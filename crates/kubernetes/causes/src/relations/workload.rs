@@ -3,12 +3,14 @@
 use tidings_cause_rules::{
     Address, Edge, Json, ObjectId, Place, Record, Relation, World, cluster_of, edges_over_time,
 };
+use tidings_kubernetes_kinds::Role;
 
+use super::custom::owner_edges;
 use super::versions::edge_while;
 use crate::health::workload_of;
 use crate::kinds::{
-    APPLICATION, AUTOSCALER, CLAIM, CONFIG_MAP, HELM_RELEASE, KUSTOMIZATION, NODE, POD, RELEASES,
-    SECRET, SERVERS, SERVICE,
+    APPLICATION, AUTOSCALER, CLAIM, CONFIG_MAP, HELM_RELEASE, KUSTOMIZATION, NODE, POD, SECRET,
+    SERVICE, role_of, servers,
 };
 use crate::names::service_of_host;
 use crate::spec::{
@@ -78,6 +80,7 @@ pub(super) fn edges(id: &ObjectId, world: &dyn World) -> Vec<Edge> {
         calls
             .chain(reference_edges(version, world))
             .chain(release_edges(version, world))
+            .chain(owner_edges(version, world))
             .collect()
     });
     let system = id.other_namespace("kube-system");
@@ -89,10 +92,10 @@ pub(super) fn edges(id: &ObjectId, world: &dyn World) -> Vec<Edge> {
                 .into_iter()
                 .filter(|it| !world.history(&it.to).changes.is_empty()),
         );
-        let servers = world
+        let resolvers = world
             .named(SERVICE, Place::Namespace(&system), "kube-dns")
             .into_iter();
-        edges.extend(servers.map(|it| Edge {
+        edges.extend(resolvers.map(|it| Edge {
             strength: 0.3,
             ..Edge::new(Relation::Call, it)
         }));
@@ -188,9 +191,7 @@ pub(crate) fn released_by(release: &ObjectId, world: &dyn World) -> Vec<Edge> {
         Place::Cluster(cluster_of(&release.namespace)),
         format!("\"{}", release.key),
     );
-    let topics = SERVERS
-        .iter()
-        .filter(|_| RELEASES.contains(&&*release.topic));
+    let topics = servers().filter(|_| role_of(&release.topic) == Role::Release);
     let named = topics
         .flat_map(|it| world.containing(it, cluster, &name).to_vec())
         .take(RELEASED_MAX);

@@ -13,7 +13,7 @@ use tidings_cause_rules::{
 };
 use tidings_encoding::{Index, Timestamp};
 use tidings_filter::{Filter, TopicSet};
-use tidings_history::{Explainer, visible_entry};
+use tidings_history::{Explainer, StoredEvent, visible_entry};
 use tidings_timeline::{Entry, EntryName};
 
 use super::cache::{Cache, cached};
@@ -98,6 +98,14 @@ impl<'a> Reader<'a> {
                 .borrow_mut()
                 .insert(id.clone(), Rc::new(history));
         }
+    }
+
+    pub(crate) fn current_event(&self, id: &ObjectId) -> Option<StoredEvent> {
+        let view = self.explainer().view;
+        visible_entry(
+            view.entry(&id.topic, &id.namespace, &id.key)?,
+            &self.visible,
+        )
     }
 
     /// A search in the events that no source has rules for.
@@ -231,13 +239,7 @@ impl World for Reader<'_> {
     }
 
     fn current(&self, id: &ObjectId) -> Option<Rc<Record>> {
-        let read = || {
-            let entry = self
-                .explainer()
-                .view
-                .entry(&id.topic, &id.namespace, &id.key)?;
-            Some(Record::of(&visible_entry(entry, &self.visible)?.view()))
-        };
+        let read = || Some(Record::of(&self.current_event(id)?.view()));
         Option::clone(&cached(&self.current, id.clone(), || Rc::new(read())))
     }
 

@@ -250,6 +250,33 @@ impl Case {
         self.members.values().any(|it| it.objects().contains(id))
     }
 
+    pub(super) fn failures(&self) -> impl Iterator<Item = &Failure> {
+        self.members.values().map(|it| &it.failure)
+    }
+
+    /// Whether it has a member with the topic and the namespace of this one.
+    pub(super) fn has_neighbour(&self, subject: &Subject) -> bool {
+        let (Subject::Object(id) | Subject::Alert(id)) = subject;
+        let first = id.sibling(&id.topic, "");
+        let first = match subject {
+            Subject::Object(_) => Subject::Object(first),
+            Subject::Alert(_) => Subject::Alert(first),
+        };
+        let next = self.members.range(first..).next();
+        next.is_some_and(|(_, it)| {
+            (&it.failure.id().topic, &it.failure.id().namespace) == (&id.topic, &id.namespace)
+        })
+    }
+
+    /// When its last failure ended, even if that has not settled yet.
+    pub(super) fn last_end(&self) -> Option<Timestamp> {
+        let last = || {
+            self.failures()
+                .try_fold(Timestamp::MIN, |last, it| Some(last.max(it.ended?)))
+        };
+        self.ended.or_else(last)
+    }
+
     pub(super) fn since(&self) -> Timestamp {
         self.members
             .values()

@@ -12,7 +12,7 @@ use tidings_timeline::StateView;
 
 use super::case::{Case, Lead, Member};
 use super::findings::{Diagnoser, Findings};
-use super::links::{Link, link};
+use super::links::{Link, has_node_like, has_own_cause, link};
 use crate::failure::{Failure, HOUR, Kind, MINUTE, Subject};
 
 /// A new failure waits this long for those that begin with it.
@@ -28,9 +28,15 @@ const REOPEN_TIME: i64 = HOUR;
 /// So many failures of one kind that begin within `FLOOD_TIME` are one incident, without a search for the causes of each.
 const FLOOD_COUNT: usize = 10;
 const FLOOD_TIME: i64 = 5 * MINUTE;
-/// With so many new incidents in `FLOOD_TIME`, or so many open ones, further failures share one incident.
+/// An object of a further namespace joins a flood only if it has no cause of its own, and begins to fail within this time.
+const FLOOD_JOIN_TIME: i64 = MINUTE;
+/// From this size on, a flood takes such objects without a search.
+const LARGE_FLOOD_COUNT: usize = 100;
+/// If a namespace has so many new incidents in `FLOOD_TIME`, or so many open ones, its further failures share one incident.
 const NEW_MAX: usize = 10;
 const OPEN_MAX: usize = 200;
+/// The same for the open incidents of all namespaces.
+const ALL_OPEN_MAX: usize = 1_000;
 /// Alerts whose objects are looked up in one step. Further ones wait for the next.
 const LOOKUPS_MAX: usize = 50;
 /// Members of one incident. Beyond that, it forgets those that have ended.
@@ -142,8 +148,12 @@ impl Cases {
         now: Timestamp,
     ) {
         for case in self.cases.values_mut().filter(|it| it.ended.is_none()) {
-            let mut updates = Vec::new();
+            let (mut updates, end) = (Vec::new(), case.last_end());
             for (subject, Member { failure, .. }) in &case.members {
+                // It has failed again after a repair. Its cause decides whether that continues the incident.
+                if failures.get(subject).is_some_and(|it| is_relapse(it, end)) {
+                    continue;
+                }
                 let gone = || {
                     failure.ended.is_none().then(|| Failure {
                         ended: Some(now),
@@ -231,13 +241,24 @@ impl Cases {
                 continue;
             };
             let (kind, since) = (member.failure.kind.clone(), member.failure.since);
-            let flood = floods
-                .get(&kind)
-                .filter(|(_, time)| seconds_between(*time, since).abs() <= FLOOD_TIME);
-            let mut id = self.of_node(&member).or(flood
-                .and_then(|(id, _)| *id)
-                .filter(|_| !member.failure.is_minor));
-            let is_flood = flood.is_some();
+            let flood = floods.get(&kind).copied();
+            let flood = flood.filter(|(_, time)| seconds_between(*time, since).abs() <= FLOOD_TIME);
+            // The flood that it may join after a search.
+            let near_flood = flood.and_then(|(id, time)| {
+                id.filter(|_| {
+                    member.failure.is_alert()
+                        || seconds_between(time, since).abs() <= FLOOD_JOIN_TIME
+                })
+            });
+            let takes_it = |id: &u64| {
+                self.cases.get(id).is_some_and(|it| {
+                    it.has_neighbour(&subject)
+                        || (near_flood.is_some() && it.members.len() >= LARGE_FLOOD_COUNT)
+                })
+            };
+            let own_flood = flood.and_then(|(id, _)| id.filter(takes_it));
+            let mut id = (self.of_node(&member)).or(own_flood.filter(|_| !member.failure.is_minor));
+            let is_first_of_flood = flood.is_some_and(|(id, _)| id.is_none());
             if id.is_none()
                 && !member.failure.is_minor
                 && (member.objects.is_some() || lookups < LOOKUPS_MAX)
@@ -246,11 +267,14 @@ impl Cases {
                 member.look_up(examiner)?;
                 id = self.of_object(&member);
                 if id.is_none() && may_open && diagnoser.has_time() {
-                    let id = self.place(member, next_id, diagnoser, examiner);
-                    floods.extend(is_flood.then_some((kind, (Some(id), since))));
+                    let id = self.place(member, near_flood, next_id, diagnoser, examiner);
+                    floods.extend(is_first_of_flood.then_some((kind, (Some(id), since))));
                     continue;
                 }
-                floods.extend(id.filter(|_| is_flood).map(|id| (kind, (Some(id), since))));
+                floods.extend(
+                    id.filter(|_| is_first_of_flood)
+                        .map(|id| (kind, (Some(id), since))),
+                );
             }
             match id.and_then(|it| self.cases.get_mut(&it)) {
                 Some(case) => case.add(member),
@@ -287,7 +311,7 @@ impl Cases {
         floods
     }
 
-    /// The open incident of a node on which the member's instances have failed.
+    /// The open incident of a node on which the member's instances have failed, or that has failed together with it.
     fn of_node(&self, member: &Member) -> Option<u64> {
         let Failure {
             nodes, since, kind, ..
@@ -306,7 +330,7 @@ impl Cases {
             Kind::Sign(Sign::NodeLost | Sign::Evicted | Sign::Unschedulable)
         );
         self.open()
-            .find(|(_, it)| can_follow && is_of_node(it))
+            .find(|(_, it)| (can_follow && is_of_node(it)) || has_node_like(it, &member.failure))
             .map(|(id, _)| id)
     }
 
@@ -314,7 +338,7 @@ impl Cases {
     fn of_object(&self, member: &Member) -> Option<u64> {
         let has_object = |case: &Case| member.objects().iter().any(|it| case.has_object(it));
         self.open()
-            .rfind(|(_, it)| has_object(it))
+            .rfind(|(_, it)| has_object(it) && !is_relapse(&member.failure, it.last_end()))
             .map(|(id, _)| id)
     }
 
@@ -322,6 +346,7 @@ impl Cases {
     fn place(
         &mut self,
         member: Member,
+        flood: Option<u64>,
         next_id: &mut dyn FnMut() -> u64,
         diagnoser: &Diagnoser,
         examiner: &Examiner<'_>,
@@ -330,19 +355,30 @@ impl Cases {
         // Failing workloads must not use up the incidents of critical alerts.
         let is_critical =
             |it: &Member| it.failure.is_alert() && it.failure.severity == Severity::Error;
+        // Nor must the failures of other namespaces.
+        let is_crowded = self.open().count() >= ALL_OPEN_MAX;
+        let namespace = &member.failure.id().namespace;
+        let is_here = |case: &Case| {
+            case.failures()
+                .next()
+                .is_some_and(|it| it.id().namespace == *namespace)
+        };
         let is_alike = |it: &&Case| {
-            !it.is_overflow && it.members.values().any(is_critical) == is_critical(&member)
+            !it.is_overflow
+                && is_here(it)
+                && it.members.values().any(is_critical) == is_critical(&member)
         };
         let recent = self
             .cases
             .values()
             .filter(|it| seconds_between(it.opened, now) < FLOOD_TIME);
         let open = self.cases.values().filter(|it| it.ended.is_none());
-        let is_full =
-            recent.filter(is_alike).count() >= NEW_MAX || open.filter(is_alike).count() >= OPEN_MAX;
+        let is_full = is_crowded
+            || recent.filter(is_alike).count() >= NEW_MAX
+            || open.filter(is_alike).count() >= OPEN_MAX;
         let overflow = self
             .open()
-            .find(|(_, it)| is_full && it.is_overflow)
+            .find(|(_, it)| is_full && it.is_overflow && (is_crowded || is_here(it)))
             .map(|(id, _)| id);
         let mut new = Case::new(now);
         if overflow.is_none() {
@@ -364,7 +400,8 @@ impl Cases {
                 *id,
             ))
         });
-        let Some(id) = links.max().map(|(.., id)| id).or(overflow) else {
+        let flood = flood.filter(|_| !has_own_cause(&new));
+        let Some(id) = links.max().map(|(.., id)| id).or(flood).or(overflow) else {
             let id = next_id();
             new.is_overflow = is_full;
             new.leads.retain(|_| !is_full);
@@ -421,11 +458,20 @@ fn absorb(case: &mut Case, other: Case) {
 
 /// An incident that has ended opens again only for its own objects or its own cause, and not for a later change.
 fn continues(new: &Case, case: &Case, link: Link) -> bool {
-    let Some(end) = case.ended else { return true };
-    let time = new
-        .first(Confidence::High)
-        .and_then(Findings::time_of_change);
-    link >= Link::Cause && time.is_none_or(|it| it <= end)
+    let Some(end) = case.last_end() else {
+        return true;
+    };
+    let cause = new.first(Confidence::Medium).filter(|_| has_own_cause(new));
+    // The repair itself is the last change before the end.
+    let is_later = cause
+        .and_then(Findings::time_of_change)
+        .is_some_and(|it| it > end);
+    !is_later && (link >= Link::Cause || case.ended.is_none())
+}
+
+/// Whether an object has begun to fail after the last failure of an incident has ended.
+fn is_relapse(failure: &Failure, end: Option<Timestamp>) -> bool {
+    !failure.is_alert() && !failure.is_minor && end.is_some_and(|it| failure.since > it)
 }
 
 fn is_forgotten(case: &Case, now: Timestamp) -> bool {

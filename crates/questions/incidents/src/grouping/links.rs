@@ -1,11 +1,11 @@
 //! The reasons for which two groups of failures are one incident.
 
 use tidings_api_types::history::{Cause, Confidence};
-use tidings_cause_rules::{Sign, after, seconds_between};
+use tidings_cause_rules::{ObjectId, Sign, after, seconds_between};
 
 use super::case::Case;
 use super::findings::Findings;
-use crate::failure::{Kind, MINUTE, id_of};
+use crate::failure::{Failure, Kind, MINUTE, id_of};
 
 /// A caller can show a failure this long before its dependency does, because alerts wait for different times.
 const EARLY_TIME: i64 = 20 * MINUTE;
@@ -17,6 +17,8 @@ const OWN_CHANGE_TIME: i64 = MINUTE;
 const LATE_TIME: i64 = 60 * MINUTE;
 /// Alerts with one name that begin within this time can have one reason.
 const TOGETHER_TIME: i64 = 5 * MINUTE;
+/// The same for nodes that go down, and for the instances of one node.
+const NODES_TOGETHER_TIME: i64 = 90;
 
 /// How certainly two cases are one, the weakest reason first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,6 +40,12 @@ pub(super) fn link(one: &Case, other: &Case) -> Option<Link> {
     {
         return Some(Link::Object);
     }
+    if other.failures().any(|it| has_node_like(one, it)) || share_starved_node(one, other) {
+        return Some(Link::Cause);
+    }
+    if is_release_of(one, other) || is_release_of(other, one) {
+        return Some(Link::Dependency);
+    }
     if is_older_than_cause(one, other) || is_older_than_cause(other, one) {
         return None;
     }
@@ -54,6 +62,45 @@ pub(super) fn link(one: &Case, other: &Case) -> Option<Link> {
     }
 }
 
+/// Whether a failure is that of a node, and a case has another node of its cluster that has failed at about that time.
+pub(super) fn has_node_like(case: &Case, node: &Failure) -> bool {
+    let is_alike = |other: &Failure| {
+        other.is_of_node
+            && other.id().sibling(&other.id().topic, &node.id().key) == *node.id()
+            && seconds_between(other.since, node.since).abs() <= NODES_TOGETHER_TIME
+    };
+    node.is_of_node && case.ended.is_none() && case.failures().any(is_alike)
+}
+
+/// A node that is short of processor time stays ready, while the health checks of all its instances time out.
+fn share_starved_node(one: &Case, other: &Case) -> bool {
+    let is_shared = |failure: &Failure| {
+        other.failures().any(|it| {
+            it.suspected_node() == failure.suspected_node()
+                && seconds_between(it.since, failure.since).abs() <= NODES_TOGETHER_TIME
+        })
+    };
+    !has_own_cause(one)
+        && !has_own_cause(other)
+        && one
+            .failures()
+            .any(|it| it.suspected_node().is_some() && is_shared(it))
+}
+
+/// A deployment tool or an operator reports the failure of its workload again, when it has waited for long enough.
+fn is_release_of(release: &Case, workload: &Case) -> bool {
+    let is_its = |id: &ObjectId| {
+        findings(workload).any(|it| it.dependencies.contains(id))
+            && findings(release)
+                .flat_map(|it| &it.dependencies)
+                .any(|it| workload.has_object(it))
+    };
+    (-SKEW_TIME..LATE_TIME).contains(&seconds_between(workload.since(), release.since()))
+        && release
+            .failures()
+            .any(|it| it.kind == Kind::Sign(Sign::ReleaseFailure) && is_its(it.id()))
+}
+
 /// Whether a case has begun before the likely cause of `other`, and so has another reason.
 fn is_older_than_cause(case: &Case, other: &Case) -> bool {
     let cause = other.first(Confidence::Medium);
@@ -68,7 +115,7 @@ fn is_older_than_cause(case: &Case, other: &Case) -> bool {
 }
 
 /// Whether its cause is certain, or the ranking prefers a change of the object itself just before its failure.
-fn has_own_cause(case: &Case) -> bool {
+pub(super) fn has_own_cause(case: &Case) -> bool {
     let own = case
         .first(Confidence::Medium)
         .filter(|it| it.path.len() == 1);

@@ -3,6 +3,7 @@
 mod alerts;
 mod objects;
 mod rates;
+mod trouble;
 mod usual_rate;
 mod vitals;
 mod watcher;

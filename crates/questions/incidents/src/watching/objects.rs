@@ -1,10 +1,11 @@
 //! Follows the objects of sources that have had a warning or an error.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tidings_cause_rules::{ObjectId, Vital, VitalState};
 use tidings_causes::Examiner;
 use tidings_encoding::{EventView, Index, Timestamp};
+use tidings_history::StoredEvent;
 
 use super::vitals::Vitals;
 use crate::failure::{EventRef, Failure, LINES_MAX, Lines, cut};
@@ -96,6 +97,37 @@ impl Objects {
             watch.vitals.judge(time);
         }
         watch.vitals.apply(vital, EventRef::of(event), time);
+    }
+
+    /// Compares what it knows with the state, whose last frame is before `next`. Returns the number of failures for which
+    /// there is no room.
+    pub(super) fn compare_with_state(&mut self, next: Index, examiner: &Examiner<'_>) -> u64 {
+        let (now, lingering) = (examiner.now(), examiner.lingering());
+        let confirmed: BTreeSet<_> = lingering.iter().filter_map(|it| it.entry.clone()).collect();
+        let is_over = |entry: &ObjectId| {
+            let is_healthy = |event: StoredEvent| {
+                let state = examiner.vital(&event.view()).map(|it| it.state);
+                matches!(state, Some(VitalState::Works | VitalState::Gone))
+            };
+            !confirmed.contains(entry) && examiner.current_event(entry).is_none_or(is_healthy)
+        };
+        for watch in self.watches.values_mut() {
+            watch.vitals.end_troubles(is_over, now);
+        }
+        let mut dropped = 0;
+        for vital in lingering {
+            let event = vital
+                .entry
+                .as_ref()
+                .and_then(|it| examiner.current_event(it));
+            dropped += u64::from(!self.watch(&vital.object, next, examiner));
+            if let Some((watch, event)) = self.watches.get_mut(&vital.object).zip(event)
+                && !watch.vitals.has_trouble(&vital.slot)
+            {
+                watch.vitals.apply(vital, EventRef::of(&event.view()), now);
+            }
+        }
+        dropped
     }
 
     /// Decides, after all events before the frame `next`. Unless `is_current`, later frames wait.

@@ -5,16 +5,13 @@ use std::collections::{BTreeMap, VecDeque};
 use tidings_cause_rules::{ObjectId, Sign, Vital, VitalState, after, seconds_between};
 use tidings_encoding::Timestamp;
 
-use crate::failure::{DAY, EventRef, Failure, HOUR, Kind, Lines, MINUTE, Subject};
+use super::trouble::{RUN_NEWS_TIME, START_TIME_MAX, Trouble};
+use crate::failure::{EventRef, Failure, HOUR, Kind, Lines, MINUTE, Subject, cut};
 
-/// A failure that has not healed after this time lasts. A restart takes up to a minute with its back-off.
-const LASTING_TIME: i64 = 100;
-/// The same for a node, whose failure is reported late, and for a batch run, whose retry is reported at once.
-const LASTING_TIME_SHORT: i64 = 60;
-/// How long an instance can take to become ready, unless others of its workload show how long that takes.
-const START_TIME_MAX: i64 = 4 * MINUTE;
 /// So many failures repeat: of one instance in the longer time, and of all instances of an object in the shorter.
 const REPEATS: usize = 3;
+/// The same for evictions, each of which takes long to build up.
+const REPEATS_OF_EVICTIONS: usize = 2;
 const REPEAT_TIME_OF_SLOT: i64 = 30 * MINUTE;
 const REPEAT_TIME_OF_OBJECT: i64 = 10 * MINUTE;
 /// An instance that fails in the same way within this time continues the failure of one that is gone.
@@ -25,8 +22,6 @@ const REPEAT_SPAN_MIN: i64 = 45;
 const QUIET_TIME_MAX: i64 = 15 * MINUTE;
 /// Failures in this time after a stop belong to it.
 const SHUTDOWN_TIME: i64 = 30;
-/// A batch run that failed longer ago is no news. After a day, it no longer counts at all.
-const RUN_NEWS_TIME: i64 = HOUR;
 /// Failing instances, recent failures, and nodes that are remembered for one object.
 const SLOTS_MAX: usize = 200;
 const MISHAPS_MAX: usize = 32;
@@ -45,6 +40,12 @@ pub(super) struct Vitals {
     /// When the last trouble ended, or the last failure happened.
     changed: Timestamp,
     stopped: Option<Timestamp>,
+    /// Whether its shutdown was announced, and it has not worked since.
+    is_retired: bool,
+    /// What the most specific failure has said about itself.
+    message: String,
+    is_of_node: bool,
+    is_unresponsive: bool,
     /// When a failure happened that needs no repeat.
     fatal: Option<Timestamp>,
     /// The start and the end of the failures that have lasted.
@@ -52,20 +53,6 @@ pub(super) struct Vitals {
     /// The last trouble whose instance is gone without having worked, and when.
     abandoned: Option<(Trouble, Timestamp)>,
     pub(super) lines: Option<Lines>,
-}
-
-#[derive(Debug)]
-struct Trouble {
-    sign: Sign,
-    since: Timestamp,
-    /// When its instance was created.
-    created: Option<Timestamp>,
-    /// Since when a new attempt is on its way.
-    restarted: Option<Timestamp>,
-    /// The seconds that it can take to become ready.
-    start_time_max: i64,
-    is_of_node: bool,
-    is_final: bool,
 }
 
 impl Vitals {
@@ -86,10 +73,10 @@ impl Vitals {
         let count = self.troubles.len();
         match vital.state {
             VitalState::Fails(sign) | VitalState::Stumbles(sign) | VitalState::GaveUp(sign) => {
-                if self
+                let is_stopping = self
                     .stopped
-                    .is_none_or(|it| seconds_between(it, time) > SHUTDOWN_TIME)
-                {
+                    .is_some_and(|it| seconds_between(it, time) <= SHUTDOWN_TIME);
+                if !is_stopping && !self.is_retired {
                     self.fail(sign, vital, event, time);
                 }
                 return;
@@ -97,7 +84,21 @@ impl Vitals {
             // A later run that is only under way says nothing yet.
             VitalState::Gone
                 if known.is_some_and(|it| it.is_final) && ages.is_some_and(|it| it.is_gt()) => {}
-            VitalState::Works => drop(self.troubles.remove(&vital.slot)),
+            VitalState::Works => {
+                if self
+                    .troubles
+                    .remove(&vital.slot)
+                    .is_some_and(|it| it.is_of_first_start(time))
+                {
+                    self.mishaps.retain(|(_, slot)| *slot != vital.slot);
+                }
+                self.is_retired = false;
+            }
+            VitalState::Discarded => {
+                if let Some(run) = self.troubles.get_mut(&vital.slot) {
+                    run.expires = after(run.since, RUN_NEWS_TIME);
+                }
+            }
             VitalState::Gone => self.abandon(&vital.slot, time),
             VitalState::Starts => {
                 if let Some(trouble) = self
@@ -109,8 +110,20 @@ impl Vitals {
                     trouble.created = vital.started.or(trouble.created);
                 }
             }
-            VitalState::Recovered => self.troubles.clear(),
+            VitalState::Recovered | VitalState::Repaired => {
+                self.troubles
+                    .retain(|slot, _| !slot.starts_with(&vital.slot));
+                if vital.state == VitalState::Repaired {
+                    self.mishaps
+                        .retain(|(_, slot)| !slot.starts_with(&vital.slot));
+                }
+            }
+            VitalState::Retired => {
+                self.troubles.clear();
+                (self.is_retired, self.changed) = (true, self.changed.max(time));
+            }
             VitalState::Stopped => {
+                self.is_retired = false;
                 self.troubles.clear();
                 self.mishaps.clear();
                 self.stopped = Some(time);
@@ -125,6 +138,10 @@ impl Vitals {
     /// A further rollout replaces a failing instance, which does not end the failure of the workload.
     fn abandon(&mut self, slot: &str, time: Timestamp) {
         let removed = self.troubles.remove(slot);
+        if removed.is_some() {
+            // It will not crash again, so nothing waits for that.
+            self.mishaps.retain(|(_, other)| other != slot);
+        }
         if let Some(gone) = removed
             .filter(|it| it.sign < Sign::ProbeFailure && it.restarted.is_none() && !it.is_final)
         {
@@ -138,6 +155,11 @@ impl Vitals {
     fn fail(&mut self, sign: Sign, vital: Vital, event: EventRef, time: Timestamp) {
         let time = vital.since.map_or(time, |it| it.min(time));
         let is_reported = !self.is_unreported();
+        let is_first = !is_reported && self.troubles.is_empty() && self.mishaps.is_empty();
+        // The failure of an instance that has been replaced says nothing about this one, unless it was driven out.
+        let is_own = sign < Sign::ProbeFailure
+            && self.troubles.is_empty()
+            && self.mishaps.iter().all(|(_, it)| *it != vital.slot);
         let replaces_worst = self
             .worst
             .as_ref()
@@ -147,17 +169,26 @@ impl Vitals {
                         || *worst == Sign::NodeLost && sign != *worst
                 }
                 false => {
-                    sign <= *worst
+                    is_first
+                        || (is_own && *worst > Sign::Evicted)
+                        || sign <= *worst
                         || *worst == Sign::NodeLost
                         || seconds_between(*at, time) > START_TIME_MAX
                 }
             });
         if replaces_worst {
-            self.worst = Some((sign, event, time));
+            let earlier = self.worst.replace((sign, event, time));
+            if is_first || !vital.message.is_empty() || earlier.is_none_or(|(it, ..)| it != sign) {
+                self.message = cut(&vital.message);
+            }
         }
+        if is_first {
+            (self.nodes, self.is_unresponsive) = (Vec::new(), false);
+        }
+        self.is_of_node = sign == Sign::Down && vital.slot.is_empty();
+        self.is_unresponsive |= vital.is_unresponsive;
         self.changed = self.changed.max(time);
-        if let Some(node) = vital
-            .node
+        if let Some(node) = (vital.node.clone())
             .filter(|it| !self.nodes.contains(it) && self.nodes.len() < NODES_MAX)
         {
             self.nodes.push(node);
@@ -169,13 +200,12 @@ impl Vitals {
                 true
             }
             Sign::NodeLost | Sign::Unschedulable => false,
-            // The checks of an instance that starts fail too.
-            Sign::ProbeFailure => false,
             _ => is_momentary,
         };
         let is_final = matches!(vital.state, VitalState::GaveUp(_));
         if can_repeat
             && !is_final
+            && vital.excused_until <= Some(time)
             && known.is_none_or(|it| it.restarted.is_some() || it.sign >= Sign::ProbeFailure)
         {
             self.mishaps.push_back((time, vital.slot.clone()));
@@ -192,34 +222,36 @@ impl Vitals {
             let continued = self.abandoned.as_ref().filter(|(it, gone)| {
                 it.sign == sign && seconds_between(*gone, time) <= HANDOVER_TIME
             });
-            let new = Trouble {
-                sign,
-                since: continued.map_or(time, |(it, _)| it.since.min(time)),
-                created: None,
-                restarted: None,
-                start_time_max: START_TIME_MAX,
-                is_of_node: sign == Sign::Down && vital.slot.is_empty(),
-                is_final,
-            };
-            let trouble = self.troubles.entry(vital.slot).or_insert(new);
-            trouble.created = vital.started.or(trouble.created);
-            trouble.start_time_max = vital
-                .start_seconds
-                .map_or(trouble.start_time_max, |it| 2 * it + MINUTE);
-            // The scheduler repeats its complaint while a new node starts.
-            let is_repeat = sign == Sign::Unschedulable && trouble.sign == sign;
-            if sign != Sign::ProbeFailure && !is_repeat {
-                (trouble.sign, trouble.restarted, trouble.is_final) = (sign, None, is_final);
-            }
-            if is_final {
-                trouble.since = time;
-            }
+            let since = continued.map_or(time, |(it, _)| it.since.min(time));
+            // An instance without a health check works for a moment between its crashes.
+            let mut own = self.mishaps.iter().filter(|(_, slot)| *slot == vital.slot);
+            let first = own.find(|(at, _)| seconds_between(*at, time) <= START_TIME_MAX);
+            let first = first.map_or(time, |(at, _)| *at);
+            let trouble = self.troubles.entry(vital.slot.clone());
+            let trouble = trouble.or_insert_with(|| Trouble::new(sign, &vital, since));
+            trouble.update(sign, vital, first, time);
+        }
+    }
+
+    /// Whether an instance is known to fail.
+    pub(super) fn has_trouble(&self, slot: &str) -> bool {
+        self.troubles.contains_key(slot)
+    }
+
+    /// Ends the troubles whose entry no longer shows them. A deletion that only a list has found names no owner, so no
+    /// event ends them.
+    pub(super) fn end_troubles(&mut self, is_over: impl Fn(&ObjectId) -> bool, now: Timestamp) {
+        let count = self.troubles.len();
+        self.troubles
+            .retain(|_, it| !it.entry.as_ref().is_some_and(&is_over));
+        if self.troubles.len() < count {
+            self.changed = self.changed.max(now);
         }
     }
 
     /// Whether further events of the object can change anything without a new failure.
     pub(super) fn needs_events(&self) -> bool {
-        !self.troubles.is_empty()
+        !self.troubles.is_empty() || self.is_retired
     }
 
     /// Whether no failure is known to last at present.
@@ -239,8 +271,7 @@ impl Vitals {
 
     /// Decides at a time of the history, and after each of its events.
     pub(super) fn judge(&mut self, now: Timestamp) {
-        self.troubles
-            .retain(|_, it| !it.is_final || seconds_between(it.since, now) < DAY);
+        self.troubles.retain(|_, it| now < it.expires);
         self.mishaps
             .retain(|(time, _)| seconds_between(*time, now) <= HOUR);
         let mut troubles = self
@@ -275,6 +306,10 @@ impl Vitals {
     /// The first of repeated failures, if the last one is after `over`.
     fn repeats_since(&self, over: Timestamp) -> Option<Timestamp> {
         let (last, slot) = self.mishaps.back().filter(|(time, _)| *time > over)?;
+        let needed = match self.worst {
+            Some((Sign::Evicted, ..)) => REPEATS_OF_EVICTIONS,
+            _ => REPEATS,
+        };
         let repeats = |time: i64, slot: Option<&String>| {
             let recent = self
                 .mishaps
@@ -284,7 +319,7 @@ impl Vitals {
                 .filter(|it| slot.is_none_or(|slot| it.1 == *slot))
                 .map(|it| it.0)
                 .collect();
-            (times.len() >= REPEATS && seconds_between(times[0], *last) >= REPEAT_SPAN_MIN)
+            (times.len() >= needed && seconds_between(times[0], *last) >= REPEAT_SPAN_MIN)
                 .then(|| times[0])
         };
         repeats(REPEAT_TIME_OF_SLOT, Some(slot)).or_else(|| repeats(REPEAT_TIME_OF_OBJECT, None))
@@ -313,6 +348,9 @@ impl Vitals {
         Some(Failure {
             ended,
             nodes: self.nodes.clone(),
+            message: self.message.clone(),
+            is_of_node: self.is_of_node,
+            is_unresponsive: self.is_unresponsive,
             is_minor: lasted.is_none(),
             lines: self.lines.clone(),
             ..Failure::new(
@@ -322,22 +360,5 @@ impl Vitals {
                 event,
             )
         })
-    }
-}
-
-impl Trouble {
-    fn lasts(&self, now: Timestamp) -> bool {
-        let age = seconds_between(self.since, now);
-        let start = self
-            .restarted
-            .or(self.created.filter(|_| self.sign == Sign::ProbeFailure));
-        if self.is_final {
-            (LASTING_TIME_SHORT..RUN_NEWS_TIME).contains(&age)
-        } else if self.is_of_node {
-            age >= LASTING_TIME_SHORT
-        } else {
-            age >= LASTING_TIME
-                && start.is_none_or(|it| seconds_between(it, now) >= self.start_time_max)
-        }
     }
 }

@@ -22,6 +22,8 @@ use crate::inflow::{Batch, Inflow};
 const LOOK_BACK_TIME: i64 = 30 * MINUTE;
 /// The same in frames, for a timeline with a storm.
 const LOOK_BACK_FRAMES_MAX: u64 = 1_000_000;
+/// How often the state is searched for what neither starts nor ends.
+const COMPARE_INTERVAL: i64 = MINUTE;
 /// A step reads so many frames at once, and further ones only within this time.
 const WINDOW_FRAMES: u64 = 25_000;
 const READ_TIME_MAX: Duration = Duration::from_secs(2);
@@ -37,6 +39,8 @@ pub(crate) struct Watcher {
     new_alerts: Vec<StoredEvent>,
     /// The time up to which the objects are judged.
     judged: Timestamp,
+    /// When they were last compared with the state.
+    compared: Option<Timestamp>,
     /// The frames that the last step has left unread.
     pub(crate) frames_behind: u64,
     dropped: u64,
@@ -226,6 +230,14 @@ impl Watcher {
             false => new_alerts
                 .iter()
                 .for_each(|it| self.apply_alert(&it.view(), examiner)),
+        }
+        if is_current
+            && self
+                .compared
+                .is_none_or(|it| after(it, COMPARE_INTERVAL) <= now)
+        {
+            self.compared = Some(now);
+            self.dropped += self.objects.compare_with_state(next, examiner);
         }
         self.objects.judge(next, is_current, self.judged);
         self.alerts.judge(next, is_current, now);

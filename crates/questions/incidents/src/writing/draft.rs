@@ -26,6 +26,8 @@ pub(super) struct Draft<'a> {
     pub(super) incident: Incident,
     /// For each of its objects, the failure that shows it.
     shown_by: Vec<&'a Failure>,
+    /// All its failures, also those that it has no room to list.
+    members: Vec<&'a Member>,
     topics: BTreeSet<String>,
     is_overflow: bool,
 }
@@ -48,6 +50,7 @@ impl<'a> Draft<'a> {
             topics: base.topics.iter().cloned().collect(),
             incident: base,
             shown_by: Vec::new(),
+            members: Vec::new(),
             is_overflow: case.is_overflow,
         };
         let part = draft.incident.part_in.clone();
@@ -88,6 +91,7 @@ impl<'a> Draft<'a> {
         if let Some(findings) = findings {
             draft.add_causes(findings);
         }
+        draft.members = members;
         draft
     }
 
@@ -190,7 +194,13 @@ impl<'a> Draft<'a> {
             let id = id_of(&object.object);
             object.object = examiner.object_name(&id);
             object.message = match &failure.kind {
-                Kind::Sign(sign) => examiner.symptom(&id, *sign, None),
+                Kind::Sign(sign) if failure.message.is_empty() => {
+                    examiner.symptom(&id, *sign, None)
+                }
+                Kind::Sign(sign) => {
+                    let symptom = examiner.symptom(&id, *sign, None);
+                    format!("{}: {}", symptom.trim_end_matches('.'), failure.message)
+                }
                 Kind::Alert(name) => examiner.symptom(&id, Sign::Errors, Some(name)),
                 Kind::Stored => failure.message.clone(),
             };
@@ -200,7 +210,8 @@ impl<'a> Draft<'a> {
             lines.object = examiner.object_name(&id_of(&lines.object));
         }
         if incident.merged_into.is_none() {
-            let title = title(incident, &self.shown_by);
+            let title = title_of_nodes(incident, &self.members, examiner);
+            let title = title.unwrap_or_else(|| title_of_objects(incident, &self.shown_by));
             incident.title = match self.is_overflow && !title.starts_with(OVERFLOW_TITLE) {
                 true => format!("{OVERFLOW_TITLE}: {title}"),
                 false => title,
@@ -282,8 +293,42 @@ fn shorten<T>(list: &mut Vec<T>, count_max: usize, ended: impl Fn(&T) -> Option<
     (count - list.len()) as u64
 }
 
+/// Says what the failures have in common, if several nodes are down or several workloads hang on one node.
+fn title_of_nodes(
+    incident: &Incident,
+    members: &[&Member],
+    examiner: &Examiner<'_>,
+) -> Option<String> {
+    let failures = || members.iter().map(|it| &it.failure);
+    let down: Vec<_> = failures()
+        .filter(|it| it.is_of_node)
+        .map(|it| it.id().clone())
+        .collect();
+    let hanging: Vec<_> = failures().filter_map(Failure::suspected_node).collect();
+    let (main, count) = match (&down[..], &hanging[..]) {
+        ([_, _, ..], _) => (examiner.outage_of_nodes(&down)?, down.len()),
+        // A team may not know the nodes.
+        ([], [node, _, ..])
+            if incident.part_in.is_none() && hanging.iter().all(|it| it == node) =>
+        {
+            let (count, name) = (hanging.len(), examiner.object_name(node).name);
+            (
+                format!("{count} workloads do not answer their health checks, all on node {name}"),
+                count,
+            )
+        }
+        _ => return None,
+    };
+    let objects = incident.objects.len() as u64 + incident.more_objects;
+    Some(with_further(
+        main,
+        objects.saturating_sub(count as u64),
+        "object",
+    ))
+}
+
 /// Names the failure that is closest to the cause.
-fn title(incident: &Incident, shown_by: &[&Failure]) -> String {
+fn title_of_objects(incident: &Incident, shown_by: &[&Failure]) -> String {
     let path = incident.causes.first().map_or(&[][..], |it| &it.path);
     let rank = |(object, failure): &(&AffectedObject, &&Failure)| {
         let distance = path
@@ -320,6 +365,10 @@ fn title(incident: &Incident, shown_by: &[&Failure]) -> String {
         ),
         (None, None) => return incident.title.clone(),
     };
+    with_further(main, further, noun)
+}
+
+fn with_further(main: String, further: u64, noun: &str) -> String {
     match further {
         0 => main,
         1 => format!("{main} (and 1 more {noun})"),
