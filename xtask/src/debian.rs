@@ -83,6 +83,24 @@ pub fn find_packaged(program: &str, version: &str, package: &str) -> Result<()> 
     Ok(())
 }
 
+/// Installs those of the packages that are missing.
+pub fn install_missing(packages: &[&str]) -> Result<()> {
+    let is_missing = |package: &&str| {
+        let status = output(Command::new("dpkg-query").args([
+            "--show",
+            "--showformat=${db:Status-Status}",
+            package,
+        ]));
+        status.is_none_or(|it| it != "installed")
+    };
+    let missing: Vec<&str> = packages.iter().copied().filter(is_missing).collect();
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let _policy = NoServices::new()?;
+    apt_install(&missing)
+}
+
 /// Packages that are installed while this value exists do not start their services.
 struct NoServices {
     is_ours: bool,

@@ -14,6 +14,7 @@ mod go;
 mod instructions;
 mod linters;
 mod linting_compiler;
+mod live;
 mod page;
 mod recipes;
 mod release;
@@ -42,7 +43,7 @@ usage: cargo xtask COMMAND
   test                      run the tests that need only Rust and a C compiler
   test --all                also those with real programs, the browser, the simulation, crashes and the day
   test --rest               only what --all adds
-  test --slow [PART...]     run what a release needs besides: benchmarks, installing, log-stores, packages, vrl
+  test --slow [PART...]     run what a release needs besides: benchmarks, installing, live, log-stores, packages, vrl
   test --quick [--since REV]
                             run the fast tests that the uncommitted changes, or the last commit, can affect
   interop [FILTER]          run an agent against real clients and servers
@@ -56,8 +57,10 @@ usage: cargo xtask COMMAND
   cluster [--rounds N]      break three servers and their network under load, N times (default: 10)
   day [--events N] [--seconds N] [--seed S]
                             two teams use three servers and a relay; every answer is compared with a model
-  causes [--seeds A..B] [--only TEXT] [--misses] [--show] [--events] [--recorded DIR]
+  causes [--seeds A..B] [--only TEXT] [--misses] [--show] [--events] [--recorded DIR] [--real DIR...]
                             replay incidents with known causes, and score the answers of `explain`
+  live kubernetes|nomad [FAULT...] [--healthy MINUTES] [--age MINUTES]
+                            break real programs in a real cluster, and score the incidents; needs root
   dist [--target TRIPLE] [--profile FILE | --no-profile | --binary FILE] [--out DIR]
                             build the packages in target/dist/packages
   site                      build the manual as a web site in target/site, and check its links
@@ -136,6 +139,7 @@ fn dispatch(arguments: &[String]) -> Result<ExitCode> {
         }
         ("day", arguments) => recipes::day(&workspace, arguments),
         ("causes", arguments) => recipes::causes(&workspace, arguments),
+        ("live", arguments) => live::run_command(&workspace, arguments),
         ("dist", arguments) => dist::run_command(&workspace, arguments),
         ("site", []) => {
             println!(

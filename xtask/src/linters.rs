@@ -109,7 +109,7 @@ fn cargo_deny(workspace: &Workspace, steps: &mut Steps) {
     }
 }
 
-/// Lint all Python, and check the types of the SDK. The interpreter that has the linters.
+/// Lint all Python, and check the types of the SDK and of the live clusters. The interpreter that has the linters.
 fn python(workspace: &Workspace, steps: &mut Steps) -> Option<PathBuf> {
     let tools = find(steps, "ruff and mypy", || python_linters(workspace))?;
     let command = |program: &str, arguments: &[&str]| {
@@ -123,6 +123,8 @@ fn python(workspace: &Workspace, steps: &mut Steps) -> Option<PathBuf> {
         "mypy",
         &mut command("mypy", &["--strict", "sdk/python/src"]),
     );
+    let live = ["--strict", "--python-version=3.11", "interop/live/live"];
+    steps.run("mypy, live clusters", &mut command("mypy", &live));
     Some(tools.join("bin/python"))
 }
 

@@ -66,6 +66,9 @@ const OLDEST_NOMAD: &str = "nomad=1.3.14";
 const KUBERNETES: [(&str, &str); 2] = [("kubernetes", "1.34.3"), ("oldest-kubernetes", "1.17.2")];
 const ETCD: &str = "etcd=3.4.16";
 
+/// The name server of the cluster with real kubelets.
+const COREDNS: &str = "coredns=1.8.4";
+
 /// The conda-forge package of Traefik, which reads Nomad's event stream.
 const TRAEFIK: &str = "traefik=3.7.1";
 
@@ -173,14 +176,13 @@ impl Tools {
             tools.add(name, &remedy, found);
         }
         for (name, version) in KUBERNETES {
-            let packages =
-                format!("kubernetes-server={version} kubernetes-client={version} {ETCD}");
+            let packages = kubernetes_packages(version);
             tools.add(
                 name,
                 &format!(
                     "micromamba create --prefix target/interop/{name} --channel conda-forge {packages}"
                 ),
-                install_kubernetes(workspace, name, version, &packages),
+                install_kubernetes(workspace, name, version),
             );
         }
         // Its own environment, because it needs an older pydantic than the other clients.
@@ -479,16 +481,30 @@ fn install_nomad(workspace: &Workspace, folder: &str, package: &str) -> Result<P
     Ok(program)
 }
 
+/// The folders with the programs of the live clusters that Debian lacks.
+pub(crate) fn cluster_programs(workspace: &Workspace) -> Result<Vec<PathBuf>> {
+    let ((name, version), (helm, helm_package)) = (KUBERNETES[0], DEPLOYMENT_TOOLS[0]);
+    let programs = [
+        install_kubernetes(workspace, name, version)?.join("kubelet"),
+        conda_program(&workspace.target("interop/coredns"), COREDNS, "coredns")?,
+        find_deployment_tool(workspace, helm, helm_package)?,
+        find_nomad(workspace)?,
+    ];
+    Ok(programs
+        .iter()
+        .filter_map(|it| Some(it.parent()?.to_owned()))
+        .collect())
+}
+
+fn kubernetes_packages(version: &str) -> String {
+    format!("kubernetes-server={version} kubernetes-client={version} {ETCD}")
+}
+
 /// The folder with the programs of a control plane and `kubectl`, from conda-forge, once for each version.
-fn install_kubernetes(
-    workspace: &Workspace,
-    name: &str,
-    version: &str,
-    packages: &str,
-) -> Result<PathBuf> {
+fn install_kubernetes(workspace: &Workspace, name: &str, version: &str) -> Result<PathBuf> {
     let folder = workspace.target(&format!("interop/{name}"));
     if !has_conda_package(&folder, &format!("kubernetes-server={version}")) {
-        install_from_conda(&folder, packages)?;
+        install_from_conda(&folder, &kubernetes_packages(version))?;
     }
     Ok(folder.join("bin"))
 }

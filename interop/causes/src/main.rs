@@ -12,6 +12,7 @@ mod case;
 mod details;
 mod incidents;
 mod memory_history;
+mod real;
 mod recorded;
 mod replay;
 mod score;
@@ -52,6 +53,9 @@ struct Args {
     /// Replay the recordings in this folder, instead of invented incidents
     #[arg(long, value_name = "DIR", conflicts_with = "seeds")]
     recorded: Option<PathBuf>,
+    /// Score these recordings of live clusters, instead of invented incidents
+    #[arg(long, value_name = "DIR", num_args = 1.., conflicts_with_all = ["seeds", "recorded"])]
+    real: Vec<PathBuf>,
     /// Only the recordings with these names
     #[arg(value_name = "NAME", requires = "recorded")]
     names: Vec<String>,
@@ -98,6 +102,16 @@ fn parse_seeds(text: &str) -> Result<Range<u64>> {
 
 fn main() -> Result<ExitCode> {
     let args = Args::parse();
+    if !args.real.is_empty() {
+        let mut meets_goals = true;
+        for folder in &args.real {
+            for score in real::score(folder)? {
+                println!("{score}");
+                meets_goals &= score.missed_goals().is_empty();
+            }
+        }
+        return Ok(ExitCode::from(u8::from(!meets_goals)));
+    }
     let mut cases = match &args.recorded {
         Some(folder) => recorded::cases(folder, &args.names, args.all_kinds)?,
         None => {

@@ -3,7 +3,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use tidings_encoding::{DigestFilter, Index, Timestamp};
+use tidings_encoding::{Digest, DigestFilter, FrameView, Index, Timestamp};
 use tidings_timeline::{HistoryError, HistoryRead, HistoryReadBackwards, HistoryReader};
 
 /// All frames from the first one on.
@@ -13,6 +13,8 @@ struct Frames {
     bytes: Vec<u8>,
     /// Where each line begins, and where the last one ends.
     bounds: Vec<usize>,
+    /// With these, reads skip frames as those of a server do.
+    digests: Vec<Digest>,
     /// When each pushed frame was recorded.
     times: Vec<Timestamp>,
 }
@@ -27,6 +29,7 @@ impl MemoryHistory {
         MemoryHistory(Mutex::new(Frames {
             bytes,
             bounds,
+            digests: lines.iter().map(|it| digest_of(it)).collect(),
             times,
         }))
     }
@@ -35,6 +38,7 @@ impl MemoryHistory {
         let frames = &mut *self.frames();
         frames.bytes.extend_from_slice(line);
         frames.bounds.push(frames.bytes.len());
+        frames.digests.push(digest_of(line));
         frames.times.push(time);
     }
 
@@ -49,9 +53,17 @@ impl Frames {
         (frame.get().saturating_sub(1) as usize).min(self.bounds.len() - 1)
     }
 
-    fn lines(&self, start: usize, end: usize) -> Bytes {
-        Bytes::copy_from_slice(&self.bytes[self.bounds[start]..self.bounds[end]])
+    fn lines(&self, start: usize, end: usize, want: &DigestFilter) -> Bytes {
+        let wanted = (start..end).filter(|at| want.may_match(self.digests[*at]));
+        let lines: Vec<_> = wanted
+            .map(|at| &self.bytes[self.bounds[at]..self.bounds[at + 1]])
+            .collect();
+        lines.concat().into()
     }
+}
+
+fn digest_of(line: &[u8]) -> Digest {
+    FrameView::parse_stored(line).map_or(Digest(u64::MAX), |it| it.digest())
 }
 
 impl HistoryReader for MemoryHistory {
@@ -71,7 +83,7 @@ impl HistoryReader for MemoryHistory {
         &self,
         from: Index,
         bytes_max: usize,
-        _: &DigestFilter,
+        want: &DigestFilter,
     ) -> Result<HistoryRead, HistoryError> {
         let frames = self.frames();
         let start = frames.position(from);
@@ -79,7 +91,7 @@ impl HistoryReader for MemoryHistory {
         let end = frames.bounds.partition_point(|it| *it < limit);
         let end = end.min(frames.bounds.len() - 1);
         Ok(HistoryRead {
-            bytes: frames.lines(start, end),
+            bytes: frames.lines(start, end, want),
             next: from.max(Index(end as u64 + 1)),
             other_namespaces: true,
         })
@@ -89,7 +101,7 @@ impl HistoryReader for MemoryHistory {
         &self,
         before: Index,
         bytes_max: usize,
-        _: &DigestFilter,
+        want: &DigestFilter,
     ) -> Result<HistoryReadBackwards, HistoryError> {
         let frames = self.frames();
         let (end, oldest) = (frames.position(before), self.oldest());
@@ -97,7 +109,7 @@ impl HistoryReader for MemoryHistory {
         let limit = frames.bounds[end].saturating_sub(bytes_max);
         let start = frames.bounds.partition_point(|it| *it < limit).min(last);
         Ok(HistoryReadBackwards {
-            bytes: frames.lines(start, end),
+            bytes: frames.lines(start, end, want),
             first: Index(start as u64 + 1),
         })
     }

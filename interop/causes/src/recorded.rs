@@ -99,7 +99,7 @@ fn read_values<T: DeserializeOwned>(path: &Path) -> Result<Vec<T>> {
 }
 
 /// Sorts owners before their objects, for which a follower would wait.
-fn ownership_depth(object: &Value) -> u8 {
+pub fn ownership_depth(object: &Value) -> u8 {
     match object["kind"].as_str() {
         Some("Event") => 3,
         Some("Pod") => 2,

@@ -8,13 +8,21 @@ use anyhow::{Result, bail};
 use super::programs::{Limits, TestProgram};
 use super::suites::Suite;
 use super::{LIMITS, STEP_LIMIT, build_and_install, tests};
+use crate::live;
 use crate::side_steps::{COMMAND_LIMIT, Priority, SideSteps};
 use crate::steps::Steps;
 use crate::tools::Tools;
 use crate::workspace::Workspace;
 
 /// The parts, by the names that select them.
-const PARTS: [&str; 5] = ["benchmarks", "installing", "log-stores", "packages", "vrl"];
+const PARTS: [&str; 6] = [
+    "benchmarks",
+    "installing",
+    "live",
+    "log-stores",
+    "packages",
+    "vrl",
+];
 
 /// Each benchmark, as short as it can be. These runs show that the benchmarks work, and judge no figure.
 const BENCHMARKS: [(&str, &str); 13] = [
@@ -53,6 +61,15 @@ pub fn run(workspace: &Workspace, names: &[String]) -> Result<ExitCode> {
             vrl.finish(&mut steps);
         }
     });
+    // Last, because a compiler beside the clusters would make their probes fail.
+    for system in live::SYSTEMS
+        .into_iter()
+        .filter(|_| parts.contains(&"live"))
+    {
+        steps.attempt(&format!("live cluster of {system}"), || {
+            live::play(workspace, system, &[])
+        });
+    }
     Ok(steps.finish())
 }
 
@@ -137,6 +154,6 @@ mod tests {
         assert_eq!(select(&[]).unwrap(), PARTS);
         assert_eq!(select(&["vrl".into()]).unwrap(), ["vrl"]);
         let error = select(&["package".into()]).unwrap_err().to_string();
-        assert!(error.ends_with("are benchmarks, installing, log-stores, packages, vrl"));
+        assert!(error.ends_with("are benchmarks, installing, live, log-stores, packages, vrl"));
     }
 }

@@ -9,5 +9,5 @@ pub use details::describe;
 pub use score::Report;
 #[cfg(test)]
 pub use tracking::Leader;
-pub use tracking::track;
+pub use tracking::{SECOND, Tracked, Version, track};
 pub use verdict::Verdict;

@@ -12,7 +12,7 @@ use tidings_kubernetes_follower::Converter;
 use crate::timeline::Timeline;
 
 /// The kinds that count as followed even if an incident has no object of them.
-const FOLLOWED_KINDS: &str = "Event Deployment ReplicaSet StatefulSet DaemonSet Job CronJob Pod Node Namespace \
+pub const FOLLOWED_KINDS: &str = "Event Deployment ReplicaSet StatefulSet DaemonSet Job CronJob Pod Node Namespace \
     ConfigMap Service EndpointSlice Ingress NetworkPolicy ResourceQuota LimitRange HorizontalPodAutoscaler \
     PersistentVolumeClaim ServiceAccount Role RoleBinding ClusterRole ClusterRoleBinding \
     MutatingWebhookConfiguration ValidatingWebhookConfiguration PersistentVolume StorageClass PriorityClass";
@@ -70,7 +70,8 @@ impl Follower {
         let watches: Map<_, _> = topics.iter().map(watch).collect();
         let cursor = json!({
             "Since": 0, "Watches": watches, "Follower": 1, "Time": timeline.now(), "ClusterUid": null,
-            "EventsStoredUntil": null, "ValuesKey": vec![0; 16], "DefaultsHaveRelated": true, "Gaps": [],
+            "EventsStoredUntil": null, "ValuesKey": vec![0; 16], "DefaultsHaveRelated": true,
+            "DefaultsHaveCustom": true, "Gaps": [],
         });
         timeline.write_record("kubernetes/cursor", &serde_json::to_vec(&cursor)?)
     }

@@ -17,6 +17,7 @@ use tidings_kubernetes_follower::Effect;
 use tidings_rules::{Rule, Rules};
 use tidings_timeline::Batch;
 
+pub use self::kubernetes::FOLLOWED_KINDS;
 use crate::memory_history::MemoryHistory;
 use crate::timeline::Timeline;
 

@@ -1,0 +1,1 @@
+"""A cluster with real kubelets and containers, its applications and its faults."""

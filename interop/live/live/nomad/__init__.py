@@ -1,0 +1,1 @@
+"""A Nomad cluster with real clients and tasks, its applications and its faults."""
