@@ -237,7 +237,7 @@ fn bad_release_after_a_repair_is_a_new_incident() {
             at,
         );
         script.at(at).put(web(version)).put(pod.clone());
-        script.at(at + 5).put(web("1")).delete(pod);
+        script.at(at + 5).delete(pod).put(web("1"));
     }
     assert_eq!(
         script.titles_at(NOW + 20),
