@@ -1,6 +1,7 @@
 //! Events that tidings records from a real Nomad.
 
 mod gaps;
+mod polling;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

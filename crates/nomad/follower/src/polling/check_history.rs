@@ -1,10 +1,11 @@
 //! Decides which results of checks become events.
 //!
 //! An allocation gets an entry when a check has failed in two rounds, and an event whenever other checks fail or all pass.
-//! The entry is deleted when the allocation has ended. Allocations whose checks always pass get no events.
+//! The entry is deleted when the allocation has ended or has lost its checks. Allocations whose checks always pass get no events.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::json;
@@ -20,6 +21,8 @@ use crate::object_kind::{CHECKS_KIND, ObjectKind};
 /// The checks of an allocation that an event has, and the characters of each output.
 const CHECKS_MAX: usize = 32;
 const OUTPUT_CHARS_MAX: usize = 1_000;
+/// Nomad removes the checks of an allocation while it restarts a task. After this time, its job no longer has them.
+const ABSENCE_TIME: Duration = Duration::from_secs(45);
 
 /// The namespace on the timeline and the ID of an allocation.
 type AllocationName = (String, String);
@@ -31,9 +34,17 @@ pub(crate) struct CheckHistories {
     pub(crate) allocations: watch::Sender<Arc<[CheckedAllocation]>>,
     /// The results that have arrived since the last tick.
     pub(crate) received: BTreeMap<CheckedAllocation, CheckResults>,
-    /// Each with the version of the allocation's entry that was last examined.
-    known: BTreeMap<AllocationName, (CheckHistory, Index)>,
+    known: BTreeMap<AllocationName, KnownAllocation>,
     next_round: Timestamp,
+}
+
+#[derive(Debug, Default)]
+struct KnownAllocation {
+    history: CheckHistory,
+    /// The version of its entry that was last examined.
+    examined: Index,
+    /// When its checks are considered removed, if it has none at present.
+    expires: Option<Timestamp>,
 }
 
 /// What the checks of one allocation have said.
@@ -74,13 +85,16 @@ impl CheckHistories {
         let known =
             known_objects::<Nomad>(state, &follower.scope, kind).map(|(_, entry, origin)| {
                 let failing = failing_names(&payload_of(entry).allocation_checks.checks);
-                let known = CheckHistory {
+                let history = CheckHistory {
                     has_failed: !failing.is_empty(),
                     stored: Some((origin.version, failing)),
                 };
                 (
                     (entry.name.namespace.to_string(), entry.name.key.to_string()),
-                    (known, Index::ZERO),
+                    KnownAllocation {
+                        history,
+                        ..KnownAllocation::default()
+                    },
                 )
             });
         CheckHistories {
@@ -100,10 +114,16 @@ impl CheckHistories {
         for (allocation, results) in std::mem::take(&mut self.received) {
             let namespace = follower.scope.timeline_namespace(&allocation.namespace);
             let entry = state.entry("Allocation", &namespace, &allocation.id);
-            let (known, examined) = self
+            let KnownAllocation {
+                history,
+                examined,
+                expires,
+            } = self
                 .known
                 .entry((namespace.clone(), allocation.id.clone()))
                 .or_default();
+            let has_checks = results.values().any(CheckResult::is_of_health);
+            *expires = (!has_checks).then(|| expires.unwrap_or(after(now, ABSENCE_TIME)));
             let is_marked_unhealthy = || {
                 let changed = entry
                     .filter(|it| std::mem::replace(examined, it.modify_index) != it.modify_index);
@@ -111,7 +131,8 @@ impl CheckHistories {
                     payload_of(it).allocation.deployment_status["Healthy"] == false
                 })
             };
-            if let Some(change) = known.observe(&allocation, results, index, is_marked_unhealthy) {
+            if let Some(change) = history.observe(&allocation, results, index, is_marked_unhealthy)
+            {
                 follower.push(Change {
                     namespace,
                     ..change
@@ -119,18 +140,18 @@ impl CheckHistories {
             }
         }
         if now >= self.next_round {
-            let pause = i64::try_from(CHECK_INTERVAL.as_micros() / 2).unwrap_or_default();
-            self.next_round = Timestamp::from_unix_micros(now.as_unix_micros() + pause);
-            self.find_allocations(follower, state, index);
+            self.next_round = after(now, CHECK_INTERVAL / 2);
+            self.find_allocations(follower, state, index, now);
         }
     }
 
-    /// Takes the allocations from the registered services, and deletes the entries of those that have ended.
+    /// Takes the allocations from the registered services, and deletes the entries of checks that have ended.
     fn find_allocations(
         &mut self,
         follower: &mut FollowerState<Nomad>,
         state: &StateView,
         index: u64,
+        now: Timestamp,
     ) {
         let (scope, kind) = (&follower.scope, ObjectKind::of("Service"));
         let services = kind
@@ -143,21 +164,26 @@ impl CheckHistories {
             .iter()
             .map(|it| (scope.timeline_namespace(&it.namespace), it.id.clone()));
         let registered: BTreeSet<AllocationName> = names.collect();
-        // Nomad removes the services of an allocation while it restarts a task.
-        let has_ended = |name: &AllocationName, _: &mut (CheckHistory, Index)| {
+        let has_ended = |name: &AllocationName, known: &mut KnownAllocation| {
             let is_over = |entry: &Arc<Entry>| {
                 !matches!(
                     &*payload_of(entry).allocation.client_status,
                     "running" | "pending"
                 )
             };
-            !registered.contains(name)
-                && state
+            if !registered.contains(name) {
+                known.expires.get_or_insert(after(now, ABSENCE_TIME));
+                if state
                     .entry("Allocation", &name.0, &name.1)
                     .is_none_or(is_over)
+                {
+                    return true;
+                }
+            }
+            known.expires.is_some_and(|it| it <= now)
         };
-        for ((namespace, key), (known, _)) in self.known.extract_if(.., has_ended) {
-            if let Some((version, _)) = known.stored {
+        for ((namespace, key), known) in self.known.extract_if(.., has_ended) {
+            if let Some((version, _)) = known.history.stored {
                 let event_type = (&CHECKS_KIND).deletion_type().to_owned();
                 follower.push(Change {
                     namespace,
@@ -188,7 +214,7 @@ impl CheckHistory {
     ) -> Option<Change<Nomad>> {
         let mut checks: Vec<_> = results
             .into_values()
-            .filter(|it| it.mode != "readiness")
+            .filter(CheckResult::is_of_health)
             .collect();
         checks.sort_by_key(|it| it.status != "failure");
         checks.truncate(CHECKS_MAX);
@@ -259,6 +285,12 @@ fn change(event_type: String, version: u64, object: ObjectState) -> Change<Nomad
         filter_keys: None,
         object,
     }
+}
+
+fn after(time: Timestamp, pause: Duration) -> Timestamp {
+    Timestamp::from_unix_micros(
+        time.as_unix_micros() + i64::try_from(pause.as_micros()).unwrap_or_default(),
+    )
 }
 
 fn failing_names(checks: &[CheckResult]) -> BTreeSet<String> {

@@ -66,6 +66,12 @@ pub struct CheckResult {
     pub(crate) output: String,
 }
 
+impl CheckResult {
+    pub(crate) fn is_of_health(&self) -> bool {
+        self.mode != "readiness"
+    }
+}
+
 /// The results of an allocation's checks by their IDs.
 pub type CheckResults = BTreeMap<String, CheckResult>;
 
