@@ -2,6 +2,7 @@
 
 use std::io::Write as _;
 use std::net::SocketAddr;
+use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -9,7 +10,6 @@ use anyhow::{Result, anyhow, ensure};
 use data_encoding::BASE64;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use crate::http::request;
@@ -143,6 +143,7 @@ impl LargeBody {
             false => ("X-Nomad-Token", token),
         };
         let (shape, headers) = (self.shape, [self.headers, &[credential]].concat());
+        let progress = || progress.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
             // An agent that refuses a body closes the connection, which can destroy its response.
             let failure = match request(address, self.method, self.target, &headers, &self.body) {
@@ -154,11 +155,11 @@ impl LargeBody {
                         self.statuses.contains(&status),
                         "{shape}: {status} {text:.300}"
                     );
-                    *progress.lock() = Instant::now();
+                    *progress() = Instant::now();
                     return Ok(());
                 }
             };
-            let waited = progress.lock().elapsed();
+            let waited = progress().elapsed();
             ensure!(waited < RETRY_TIME, "{shape} still fails: {failure}");
             thread::sleep(RETRY_DELAY);
         }
