@@ -349,7 +349,7 @@ mod tests {
     #[test]
     fn check_is_stored_when_it_has_failed_twice_and_when_it_passes_again() {
         let (passes, fails) = ([("ready", "success")], [("ready", "failure")]);
-        let rounds: [(&[(&str, &str)], Option<&str>); 12] = [
+        let rounds: [(&[_], _); 12] = [
             (&passes, None),
             (&fails, None),
             (&passes, None),
