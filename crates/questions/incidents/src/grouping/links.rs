@@ -51,7 +51,8 @@ pub(super) fn link(one: &Case, other: &Case) -> Option<Link> {
     }
     let certain = [one, other].map(|it| it.first(Confidence::High));
     if let [Some(first), Some(second)] = certain {
-        return is_same(first, second).then_some(Link::Cause);
+        let is_one = is_same(first, second) || is_node_of(first, other) || is_node_of(second, one);
+        return is_one.then_some(Link::Cause);
     }
     if shares_cause(one, other) || shares_cause(other, one) {
         Some(Link::Cause)
@@ -124,6 +125,13 @@ pub(super) fn has_own_cause(case: &Case) -> bool {
         || time.is_some_and(|it| seconds_between(it, case.since()) <= OWN_CHANGE_TIME)
 }
 
+/// Whether a cause is one of the nodes that are down in a case. That case names only the first as its own cause.
+fn is_node_of(cause: &Cause, case: &Case) -> bool {
+    let object = cause.path.first().map(|it| id_of(&it.object));
+    case.failures()
+        .any(|it| it.is_of_node && Some(it.id()) == object.as_ref())
+}
+
 /// One act can change an object twice, and a node's failure has several events.
 fn is_same(one: &Cause, other: &Cause) -> bool {
     Findings::object_of(&one.event) == Findings::object_of(&other.event)
@@ -138,6 +146,9 @@ fn shares_cause(case: &Case, other: &Case) -> bool {
     let Some(cause) = case.first(Confidence::Medium) else {
         return false;
     };
+    if has_driven_out(cause, case, other) || has_driven_out(cause, other, case) {
+        return false;
+    }
     let is_on_path = cause
         .path
         .iter()
@@ -150,6 +161,27 @@ fn shares_cause(case: &Case, other: &Case) -> bool {
                 || findings(case)
                     .flat_map(|it| &it.symptoms)
                     .any(|it| other.has_object(it)))
+}
+
+/// Whether a cause is a change of `neighbour`, which may have taken the room of `victim`. It does that by running, so its
+/// own failure is another matter, unless it lacks room too.
+fn has_driven_out(cause: &Cause, neighbour: &Case, victim: &Case) -> bool {
+    let lacks_room = |it: &Failure| {
+        matches!(
+            it.kind,
+            Kind::Sign(Sign::Evicted | Sign::Preempted | Sign::OutOfMemory)
+        )
+    };
+    let is_driven_out =
+        |it: &Failure| matches!(it.kind, Kind::Sign(Sign::Evicted | Sign::Preempted));
+    victim.failures().all(is_driven_out)
+        && cause
+            .path
+            .first()
+            .is_some_and(|it| neighbour.has_object(&id_of(&it.object)))
+        && !neighbour
+            .failures()
+            .any(|it| it.is_of_node || lacks_room(it))
 }
 
 fn depends_on(caller: &Case, other: &Case) -> bool {
