@@ -92,3 +92,38 @@ fn values<T: DeserializeOwned>(text: impl BufRead) -> Result<Vec<T>> {
         .map(|line| Ok(serde_json::from_str(&line?)?))
         .collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn assert_meets_goals(name: &str) {
+        let recordings = Path::new(env!("CARGO_MANIFEST_DIR")).join("../live/recordings");
+        let score = score(&recordings.join(name)).unwrap().remove(0);
+        assert!(score.missed_goals().is_empty(), "{score}");
+    }
+
+    #[test]
+    #[ignore = "not quick"]
+    fn each_fault_of_kubernetes_has_one_incident() {
+        assert_meets_goals("kubernetes-faults");
+    }
+
+    #[test]
+    #[ignore = "not quick"]
+    fn each_fault_of_nomad_has_one_incident() {
+        assert_meets_goals("nomad-faults");
+    }
+
+    #[test]
+    #[ignore = "not quick"]
+    fn healthy_hour_of_kubernetes_has_no_incident() {
+        assert_meets_goals("kubernetes-healthy");
+    }
+
+    #[test]
+    #[ignore = "not quick"]
+    fn healthy_hour_of_nomad_has_no_incident() {
+        assert_meets_goals("nomad-healthy");
+    }
+}
