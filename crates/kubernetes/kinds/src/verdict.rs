@@ -9,7 +9,7 @@ pub struct Verdict {
     pub state: String,
     /// What the state means.
     pub health: Health,
-    /// Set if people must act when the state lasts.
+    /// Set if the state opens an incident when it lasts.
     pub symptom: Option<Symptom>,
     /// Whether the object's controller has given up, so that the failure cannot heal by itself.
     pub is_final: bool,

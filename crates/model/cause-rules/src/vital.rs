@@ -20,7 +20,7 @@ pub enum VitalState {
     Stumbles(Sign),
     /// A batch run has failed, and gets no further attempt.
     GaveUp(Sign),
-    /// A failed batch run was deleted before anybody could see it.
+    /// A cleanup policy deleted a failed batch run right after its failure.
     Discarded,
     /// All instances work whose slots begin with this one. They may fail again, as in a crash loop.
     Recovered,

@@ -129,7 +129,7 @@ class HealthyHour:
         self.shop.kubectl("exec", "deployment/worker", "--", "kill", "-INT", "1")
 
     def scale_to_zero(self) -> None:
-        """An autoscaler stops a service that nobody calls."""
+        """An autoscaler stops a service that has no callers."""
         self.idle.patch("deployment/api", {"spec": {"replicas": 0}}, manager="keda")
         time.sleep(200)
         self.idle.patch("deployment/api", {"spec": {"replicas": 1}}, manager="keda")

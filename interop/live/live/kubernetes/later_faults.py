@@ -28,7 +28,7 @@ def sidecar_crashes(s: Stage) -> Repair:
 
 @fault(monitoring("prometheus"), PROMETHEUS, "Kubernetes' page Persistent Volumes, section Claims As Volumes")
 def missing_claim(s: Stage) -> Repair:
-    """The Pod names a claim that nobody has created."""
+    """The Pod names a PersistentVolumeClaim that does not exist."""
     s.pod(PROMETHEUS)["volumes"].append({"name": "data", "persistentVolumeClaim": {"claimName": "metrics"}})
     return s.release()
 
@@ -84,7 +84,7 @@ def database_tag_is_missing(s: Stage) -> Repair:
 
 @fault(shop("api redis"), "", "Redis' page Security, section Authentication")
 def dependency_demands_password(s: Stage) -> Repair:
-    """Somebody sets a password in the running Redis. Only the probe of its caller shows that."""
+    """An administrator sets a password in the running Redis. Only the probe of its caller shows that."""
     redis = ["exec", "deployment/redis", "--", "redis-cli"]
     s.kubectl(*redis, "config", "set", "requirepass", "fake-password")
     return lambda: s.kubectl(*redis, "-a", "fake-password", "config", "set", "requirepass", "")

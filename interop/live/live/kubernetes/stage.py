@@ -1,4 +1,4 @@
-"""The namespace of one application, and what people do in it."""
+"""The namespace of one application, and the actions of its administrators."""
 
 import copy
 import hashlib

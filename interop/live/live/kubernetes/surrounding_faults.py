@@ -74,7 +74,7 @@ def wrong_target_port(s: Stage) -> Repair:
 
 @fault(shop("worker redis"), "Service/redis", DEBUG_SERVICES + ", section Does the Service exist?", "new")
 def deleted_service(s: Stage) -> Repair:
-    """Somebody deletes the Service of Redis, and the worker is restarted."""
+    """An administrator deletes the Service of Redis, and the worker is restarted."""
     s.kubectl("delete", "service/redis")
     s.delete_pods("worker")
     return s.deploy

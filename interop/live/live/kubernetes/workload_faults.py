@@ -21,7 +21,7 @@ def replace_failed_pod(stage: Stage, roll_back: Repair, name: str) -> Repair:
 
 @fault(shop("web api"), API, FAILED_DEPLOYMENT)
 def release_crashes(s: Stage) -> Repair:
-    """A new version needs a variable that nobody has set."""
+    """A new version needs an environment variable that its manifest lacks."""
     s.set_tag(API, "2.1.0")
     return s.release()
 

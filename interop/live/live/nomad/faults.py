@@ -28,7 +28,7 @@ def redis_command(stage: Stage, *words: str) -> None:
 
 @fault(application("web api"), "Job/api", UPDATES)
 def release_crashes(s: Stage) -> Repair:
-    """A new version needs a variable that nobody has set."""
+    """A new version needs an environment variable that its job lacks."""
     s.set_version("api", "2.1.0")
     return s.release()
 
@@ -56,7 +56,7 @@ def wrong_check_path(s: Stage) -> Repair:
 
 @fault(application("api"), "Job/api", "Nomad's page restart block")
 def service_exits_with_zero(s: Stage) -> Repair:
-    """A new version ends at once without an error, and Nomad restarts it for ever."""
+    """A new version ends at once without an error, and Nomad keeps restarting it."""
     s.set_version("api", "2.4.0")
     s.group("api")["RestartPolicy"] = {"Attempts": 10, "Interval": 300 * SECOND, "Delay": 15 * SECOND, "Mode": "delay"}
     return s.release()
@@ -90,7 +90,7 @@ def invalid_template(s: Stage) -> Repair:
 
 @fault(application("nats"), "Job/nats", "Nomad's page Job specification, section Nomad Variables")
 def missing_variable(s: Stage) -> Repair:
-    """A new template waits for a variable that nobody has written."""
+    """A new template waits for a Nomad variable that does not exist."""
     text = '{{ with nomadVar "nomad/jobs/nats" }}{{ .password }}{{ end }}'
     s.task("nats")["Templates"].append(file_template(text, "password"))
     s.deploy()
@@ -120,7 +120,7 @@ def dependency_is_stopped(s: Stage) -> Repair:
 
 @fault(application("api redis"), "", CHECKS)
 def dependency_demands_password(s: Stage) -> Repair:
-    """Somebody sets a password in the running Redis. Only the check of its caller shows that."""
+    """An administrator sets a password in the running Redis. Only the check of its caller shows that."""
     redis_command(s, "config", "set", "requirepass", "fake-password")
     return lambda: redis_command(s, "-a", "fake-password", "config", "set", "requirepass", "")
 

@@ -16,7 +16,7 @@ pub(super) fn effects(subject: &Subject<'_>) -> Vec<Effect> {
         .iter()
         .filter_map(|it| of_field(it, subject))
         .collect();
-    // The workload's change shows what the edit means, but the edit is what somebody has done.
+    // The workload's change shows the effect, but the user's edit of the custom resource is the cause.
     let passed_on = subject
         .change_of_user()
         .filter(|it| is_operators(it, subject.world));

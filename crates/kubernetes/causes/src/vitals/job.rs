@@ -7,7 +7,7 @@ use crate::spec::{condition, created, object};
 
 /// The slot that all Jobs of a CronJob share.
 const RUNS: &str = "(runs)";
-/// A Job that is deleted within so many seconds after its failure was deleted by a policy, and nobody has seen it.
+/// A Job that is deleted within so many seconds after its failure was deleted by its TTL or a hook policy, not by a user.
 const AUTOMATIC_DELETION_TIME: i64 = 120;
 
 pub(super) fn vital(job: &Record, is_gone: bool) -> Option<Vital> {

@@ -58,7 +58,7 @@ fn complete(mut vital: Vital, header: &Header, world: &dyn World) -> Vital {
         vital.excused_until =
             (vital.excused_until).max(workload::end_of_installation(&vital.object, world));
     }
-    // People know an operator's workloads by their custom resource.
+    // Users know an operator's workloads by their custom resource.
     let operator = header
         .custom_owners(&vital.object)
         .rfind(|it| world.current(it).is_some());

@@ -76,7 +76,7 @@ pub(super) fn judge(event: &EventView<'_>, vital: &mut Vital, world: &dyn World)
     {
         vital.state = VitalState::Gone;
     } else if pod.has_ended() {
-        // It stays until somebody deletes it. Its workload has failed only if its successors fail too.
+        // Kubernetes keeps a failed Pod. Its workload has failed only if the replacement Pods fail too.
         let is_new = pod.failures().iter().any(|it| it["Type"] == *event.type_());
         vital.state = if is_new {
             VitalState::Stumbles(sign)

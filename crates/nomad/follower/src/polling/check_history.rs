@@ -202,9 +202,9 @@ impl CheckHistories {
 }
 
 impl CheckHistory {
-    /// Returns the change for the results of one round, if they are news. `index` is that of Nomad's latest event.
+    /// Returns the change for the results of one round, if they must be stored. `index` is that of Nomad's latest event.
     ///
-    /// A deployment marks an allocation as unhealthy for ever, so passing checks are news for such an allocation.
+    /// Nomad never resets `DeploymentStatus.Healthy` from false, so passing checks are stored for such an allocation.
     pub fn observe(
         &mut self,
         allocation: &CheckedAllocation,

@@ -13,7 +13,7 @@ const LASTING_TIME_SHORT: i64 = 60;
 const LASTING_TIME_URGENT: i64 = 25;
 /// How long an instance can take to become ready, unless others of its workload show how long that takes.
 pub(super) const START_TIME_MAX: i64 = 4 * MINUTE;
-/// A batch run that failed longer ago is no news. After a day, it no longer counts at all.
+/// A batch run that failed longer ago opens no incident. After a day, it no longer counts at all.
 pub(super) const RUN_NEWS_TIME: i64 = HOUR;
 
 /// An instance that fails now.
@@ -57,7 +57,7 @@ impl Trouble {
 
     /// Adds a failure at `time`. The recent failures of its slot have begun at `first`.
     pub(super) fn update(&mut self, sign: Sign, vital: Vital, first: Timestamp, time: Timestamp) {
-        // A job that fails every minute would otherwise wait for ever.
+        // Otherwise, each failed run of a job that runs every minute would postpone its incident.
         let earlier_run = Some(self.since)
             .filter(|it| self.is_final && seconds_between(*it, time) <= LASTING_TIME);
         self.created = vital.started.or(self.created);

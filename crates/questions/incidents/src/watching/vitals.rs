@@ -156,7 +156,7 @@ impl Vitals {
         let time = vital.since.map_or(time, |it| it.min(time));
         let is_reported = !self.is_unreported();
         let is_first = !is_reported && self.troubles.is_empty() && self.mishaps.is_empty();
-        // The failure of an instance that has been replaced says nothing about this one, unless it was driven out.
+        // The failure of an instance that has been replaced says nothing about this one, unless it was evicted or preempted.
         let is_own = sign < Sign::ProbeFailure
             && self.troubles.is_empty()
             && self.mishaps.iter().all(|(_, it)| *it != vital.slot);

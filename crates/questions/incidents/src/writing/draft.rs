@@ -293,7 +293,7 @@ fn shorten<T>(list: &mut Vec<T>, count_max: usize, ended: impl Fn(&T) -> Option<
     (count - list.len()) as u64
 }
 
-/// Says what the failures have in common, if several nodes are down or several workloads hang on one node.
+/// Says what the failures have in common, if several nodes are down or several workloads on one node are unresponsive.
 fn title_of_nodes(
     incident: &Incident,
     members: &[&Member],
